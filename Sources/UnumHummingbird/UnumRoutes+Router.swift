@@ -11,8 +11,8 @@ extension UnumRoutes {
   /// Adds the routes to a router, or to a group with a prefix. The node logs a warning if anybody may write there.
   ///
   /// Your server must limit connections and the size of a request's head. If your context is a
-  /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and show
-  /// traces to clients on the node's machine.
+  /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and the
+  /// history has each writer's address.
   /// - Parameters:
   ///   - router: the router or group that gets the routes.
   ///   - routes: the routes to add; leave out those whose paths you use yourself. Members post to `/notify` without a

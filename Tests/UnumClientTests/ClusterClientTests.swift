@@ -141,7 +141,7 @@ import UnumClient
     #expect(error?.code == .unavailable)
   }
 
-  @Test(arguments: [(408, "too_slow"), (429, "busy")])
+  @Test(arguments: [(408, "too_slow"), (503, "overloaded")])
   func `a refusal that is about one node goes to the next`(status: Int, reason: String) async throws {
     let first = try await FakeNode(.problem(status, reason))
     let second = try await FakeNode(.value(5))
@@ -313,18 +313,12 @@ import UnumClient
     #expect(good.requests.count == 3 + probes)
   }
 
-  @Test func `a watch and a trace each give a silent node their own timeout`() async throws {
+  @Test func `a watch gives a silent node its own timeout`() async throws {
     let hung = try await FakeNode(.hold(""))
-    let client = try client(hung.address) {
-      $0.tuning.watchTimeout = .milliseconds(1)
-      $0.tuning.traceTimeout = .milliseconds(2)
-    }
+    let client = try client(hung.address) { $0.tuning.watchTimeout = .milliseconds(1) }
 
     let watchError = await #expect(throws: StoreError.self) { try await client.firstWatched() }
     #expect(watchError?.failures.first?.cause == .silence(.milliseconds(1)))
-
-    let traceError = await #expect(throws: StoreError.self) { _ = try await client.trace() }
-    #expect(traceError?.failures.first?.cause == .silence(.milliseconds(2)))
     withExtendedLifetime(hung) {}
   }
 
@@ -496,29 +490,12 @@ import UnumClient
     #expect(throws: StoreError.self) { try client("a", token: "a\r\nb") }
   }
 
-  @Test func `a hung node is not asked for a trace if there is another address`() async throws {
+  @Test func `a hung node gets no linearizable read if there is another address`() async throws {
     let hung = try await FakeNode(always: .hold(""))
     await #expect(throws: StoreError.self) {
-      _ = try await client(hung.address, FakeNode.unusedAddress, timeout: .milliseconds(300)).trace()
+      _ = try await client(hung.address, FakeNode.unusedAddress, timeout: .milliseconds(300)).readLinearizable()
     }
-    #expect(!hung.requests.contains { $0.contains("/trace") })
-  }
-
-  @Test func `a truncated trace yields its lines, and then throws`() async throws {
-    let head = FakeNode.Reply.head(state: "unready", "Transfer-Encoding: chunked\r\n")
-    // One chunk with two lines. The final, empty chunk is missing.
-    let chunk = "4\r\na\nb\n\r\n"
-    let node = try await FakeNode(.close(head + chunk))
-    var lines: [String] = []
-
-    await #expect(throws: NodeError.self) {
-      let trace = try await client(node.address).trace(about: "n 1")
-      for try await line in trace { lines.append(line) }
-    }
-
-    #expect(lines == ["a", "b"])
-    // A trace covers the last minute by default.
-    #expect(node.requests.first?.hasPrefix("GET /trace?about=n%201&last=60000ms ") == true)
+    #expect(!hung.requests.contains { $0.contains("linearizable") })
   }
 
   @Test func `a watch reconnects, sends no stamp, and closes its connection when the loop ends`() async throws {

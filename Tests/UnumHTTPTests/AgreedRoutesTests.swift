@@ -57,7 +57,6 @@ private struct TestServer {
     var settings = UnumNode.Configuration.test(name: name, joining: seed?.server.node)
     settings.voters = voters
     settings.dataDirectory = voters.contains(name) ? directory : nil
-    settings.traceMemory = 1024 * 1024
     change(&settings)
     var configuration = UnumServer.Configuration(address: settings.bind)
     configuration.routes.tokens = tokens
@@ -250,7 +249,7 @@ private struct TestServer {
     try await one.stop()
   }
 
-  @Test func `members, metrics and traces show the roles and the outcomes of consensus`() async throws {
+  @Test func `members and metrics show the roles and the outcomes of consensus`() async throws {
     let voter = try await start()
     let other = try await start("d", joining: voter)
     try await other.waitForQuorum()
@@ -283,12 +282,6 @@ private struct TestServer {
     #expect(page.value("unum_consensus_operations_total", ["outcome": "condition_failed"]) == 1)
     let received = try #require(page.value("unum_datagrams_total", ["kind": "consensus", "direction": "received"]))
     #expect(received > 0)
-
-    let trace = try voter.server.node.trace(last: .seconds(600), about: nil)
-    var lines: [String] = []
-    while let batch = trace.nextLines() { lines += batch.map(\.text) }
-    #expect(lines.contains { $0.contains(/^consensus of \d+ bytes from .*: ./) })
-    #expect(trace.finish().isExact)
     try await other.stop()
     try await voter.stop()
   }

@@ -12,7 +12,7 @@ import Testing
 
 /// The states of `ConnectionStateMachine`, without their payloads.
 enum ConnectionState: String, CaseIterable {
-  case idle, receiving, held, responding, polling, watching, streaming, responded, flushing, lingering, aborted, closed
+  case idle, receiving, held, responding, polling, watching, responded, flushing, lingering, aborted, closed
 }
 
 /// Drives a state machine, and describes its actions as text.
@@ -86,7 +86,6 @@ private struct Connection {
     case .responding: inState(.held).after(.turnEnded(mayBeStale: false))
     case .polling: inState(.responding).after(.pollBegan)
     case .watching: inState(.responding).after(.responseReady(.events))
-    case .streaming: inState(.responding).after(.responseReady(.stream))
     case .responded: inState(.receiving).whileHandling(.requestFailed(.tooSlow))
     case .flushing: inState(.receiving).after(.requestFailed(.tooSlow))
     case .lingering: inState(.flushing).after(.flushed)
@@ -128,8 +127,6 @@ struct ConnectionStateMachineTests {
       "holdEnded": .holdEnded,
       "longStallEnded": .longStallEnded,
       "responseReady": .responseReady(.whole),
-      "streamReady": .responseReady(.stream),
-      "streamEnded": .streamEnded,
       "flushed": .flushed,
       "draining": .serverEntered(.draining),
       "stopping": .serverEntered(.stopping),
@@ -186,7 +183,6 @@ struct ConnectionStateMachineTests {
       "readCompleted": "read, responding",
       "inputClosed": "endWatch, responding",
       "responseReady": "respond, idle",
-      "streamReady": "respond chunked, streaming",
       "stopping": "endWatch, responding",
       "finishing": "endWatch, responding",
       "aborted": "refuse 504 last, close, closed",
@@ -212,15 +208,6 @@ struct ConnectionStateMachineTests {
       "writable": "requestVisit, watching",
       "stopping": "endWatch, watching",
       "finishing": "endWatch, watching",
-      "aborted": "close, closed",
-    ],
-    .streaming: [
-      "any other": "streaming",
-      "readCompleted": "read, streaming",
-      "inputClosed": "endWatch, streaming",
-      "streamEnded": "endStream, idle",
-      "stopping": "endWatch, streaming",
-      "finishing": "endWatch, streaming",
       "aborted": "close, closed",
     ],
     .responded: [
@@ -323,13 +310,13 @@ struct ConnectionStateMachineTests {
     #expect(heartbeatSweeps == expectedSweeps)
   }
 
-  @Test(arguments: [(ConnectionState.polling, ["setTimer"]), (.watching, []), (.streaming, [])])
+  @Test(arguments: [(ConnectionState.polling, ["setTimer"]), (.watching, [])])
   func `a client that stops reading gets nothing more, and is closed after a minute`(
     state: ConnectionState, actionsBeforeTimeout: [String]
   ) {
     var connection = Connection.inState(state)
-    // The broadcaster's visits check the timeouts of polls and watches. Other streams rely on the sweep.
-    let tick: Connection.Event = state == .streaming ? .swept : .visited(isOver: false)
+    // The broadcaster's visits check the timeouts of polls and watches.
+    let tick = Connection.Event.visited(isOver: false)
     connection.sweep = 100
     connection.handle(.writabilityChanged(false))
 
@@ -412,11 +399,11 @@ struct ConnectionStateMachineTests {
   @Test(arguments: [
     (RequestSummary(isHead: true), "respond chunked bodiless", ConnectionState.idle),
     (RequestSummary(isHead: true, isHTTP10: true), "respond bodiless", ConnectionState.idle),
-    (RequestSummary(isHTTP10: true), "respond last", ConnectionState.streaming),
+    (RequestSummary(isHTTP10: true), "respond last", ConnectionState.watching),
   ])
   func `a stream is framed as its request allows`(summary: RequestSummary, action: String, state: ConnectionState) {
     var connection = Connection.responding(to: summary)
-    #expect(connection.handle(.responseReady(.stream)) == [action])
+    #expect(connection.handle(.responseReady(.events)) == [action])
     #expect(connection.state == state)
   }
 

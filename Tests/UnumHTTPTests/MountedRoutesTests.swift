@@ -44,7 +44,6 @@ extension TestResponse {
   ) async throws {
     var settings = UnumNode.Configuration.test()
     settings.keys = keys
-    settings.traceMemory = 1024 * 1024
     let node = UnumNode(configuration: settings, logger: Log().logger)
     let router = Router()
     router.get("/hello") { _, _ in "hello \(node.current!.value)" }
@@ -56,7 +55,7 @@ extension TestResponse {
   }
 
   @Test func `the routes work under a prefix, beside the application's own`() async throws {
-    try await withApplication(only: [.get, .set, .trace]) { client, _ in
+    try await withApplication(only: [.get, .set]) { client, _ in
       let written = try await client.post("/unum/set/5")
 
       #expect(written.text == "5")
@@ -66,7 +65,6 @@ extension TestResponse {
       #expect(try await client.get("/hello").text == "hello 5")
       #expect(try await client.get("/unum/get?sen=1.5").status == .badRequest, "a misspelt parameter")
       #expect(try await client.get("/unum/metrics").status == .notFound, "it was left out")
-      #expect(try await client.get("/unum/trace").status == .forbidden, "the client's address is unknown")
     }
   }
 

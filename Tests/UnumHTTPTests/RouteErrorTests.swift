@@ -21,8 +21,7 @@ struct RouteErrorTests {
   }
 
   @Test(arguments: [
-    (ErrorReason.behind, true), (.busy, true), (.noQuorum, true), (.off, false), (.checkFailed, false),
-    (.unknown, false), (.otherCluster, false),
+    (ErrorReason.behind, true), (.noQuorum, true), (.checkFailed, false), (.unknown, false), (.otherCluster, false),
   ])
   func `only a transient error has Retry-After`(reason: ErrorReason, isTransient: Bool) {
     let response = RouteResponse(RouteError(reason, "why"), .text)

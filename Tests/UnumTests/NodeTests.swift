@@ -430,36 +430,26 @@ import UnumCore
   }
 
   @Test func `callbacks of cancelled timers do not start extra timers`() async throws {
-    let one = try await TestNode.start { $0.traceMemory = 16 * 1024 * 1024 }
-    let two = try await TestNode.start("n2", joining: one)
-    try await eventually("they know each other") { one.node.members.count == 2 }
+    let one = try await TestNode.start()
     let agent = try #require(one.node.agent)
     let staleCallbacks = 1000
 
     // The loop calls a cancelled timer all the same if it has already taken the timer from its queue.
-    let since = try await agent.loop.submit {
+    let addedTimers = try await agent.loop.submit {
+      let before = try timerCount(of: agent.loop)
       for _ in 0..<staleCallbacks { agent.handleScheduledCallback(eventLoop: agent.loop) }
-      // Begin just after these calls, so that none of them counts as a firing below.
-      return Instant.sinceBoot + .microseconds(1)
+      return try timerCount(of: agent.loop) - before
     }.get()
 
-    // The trace shows when the timer has fired since then.
-    let firings: @Sendable () -> [Instant] = {
-      var times: [Instant] = []
-      let recorder = agent.read { $0.recorder }
-      _ = recorder.replay(since: since) { entry, _ in
-        if case .timePassed = entry.event { times.append(entry.now.monotonic) }
-      }
-      return times
-    }
-    try await eventually("the timer has fired a few times") { firings().count >= 3 }
-    // Only the first seconds count, because ordinary firings go on for as long as this test is kept waiting.
-    let times = try await agent.loop.submit(firings).get()
-    let earlyFirings = times.count { $0 < times[0] + .seconds(5) }
-    // If each stale callback had started a timer, there would be at least `staleCallbacks` firings.
-    #expect(earlyFirings < staleCallbacks / 2)
-    try await two.stop()
+    // Other tests may add timers to the same loop.
+    #expect(addedTimers < staleCallbacks / 2)
     try await one.stop()
+  }
+
+  /// NIO shows how many timers a loop has only in the loop's description.
+  private func timerCount(of loop: any EventLoop) throws -> Int {
+    let match = try #require(String(reflecting: loop).firstMatch(of: /scheduledTasks = \D*(?<count>\d+)/))
+    return Int(match.count)!
   }
 
   @Test func `a node that loses its socket stays a member`() async throws {
@@ -472,41 +462,6 @@ import UnumCore
     try await eventually("the node sends again") { two.node.current!.value == 9 }
     try await two.node.set(10)
     try await eventually("the node receives again") { one.node.current!.value == 10 }
-    try await two.stop()
-    try await one.stop()
-  }
-
-  // MARK: Traces
-
-  /// Reads a whole trace. Also expects that a concurrent trace is refused, and that the replay is exact.
-  private func traceLines(of node: UnumNode, about: String? = nil) throws -> [String] {
-    let trace = try node.trace(last: .seconds(600), about: about)
-    #expect(throws: Trace.UnavailableError.busy) { try node.trace(last: .seconds(1), about: nil) }
-    var lines: [String] = []
-    while let batch = trace.nextLines() {
-      lines += batch.map { "\($0.mark) \($0.text)" }
-    }
-    #expect(trace.finish().isExact)
-    return lines
-  }
-
-  @Test func `a node reports what it did, and the replay ends in the node's state`() async throws {
-    let (one, two) = try await TestNode.pair { $0.traceMemory = 1024 * 1024 }
-    try await one.node.set(5, waitFor: .all, timeout: .longerThanAnyTest)
-
-    let all = try traceLines(of: one.node)
-    // A trace marks what goes into the core with "<<", and what comes out with ">>".
-    let requests = all.filter { $0.hasPrefix("<< request ") }
-    let effects = all.filter { $0.hasPrefix(">> ") }
-    #expect(requests.contains { $0.hasSuffix(": set 5") }, "\(all)")
-    #expect(effects.contains { $0.contains("holds 5 of generation 1") }, "\(all)")
-    #expect(all.contains { $0.contains("Member: n2") }, "\(all)")
-
-    let aboutTwo = try traceLines(of: one.node, about: "n2")
-    #expect(!aboutTwo.isEmpty)
-    #expect(aboutTwo.allSatisfy { $0.contains("n2") || $0.contains("\(two.address)") })
-    #expect(try traceLines(of: one.node, about: "n").isEmpty, "a prefix of a name does not match")
-    #expect(one.node.metricValues("unum_replays_total") == [3, 0], "three replays were exact, and none diverged")
     try await two.stop()
     try await one.stop()
   }

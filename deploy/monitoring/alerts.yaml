@@ -189,9 +189,3 @@ groups:
           description: >-
             Run date on each host, and correct the wrong clock. After a clock was five days ahead, this alert lasts
             three more days.
-      - alert: UnumReplayDiffers
-        expr: increase(unum_replays_total{outcome="different"}[1h]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "A replay on {{ $labels.instance }} ended in a different state from the node"
-          description: "This is a bug in Unum. Please report it, with the output of unum trace on that host."

@@ -270,18 +270,6 @@ tests:
                 Run date on each host, and correct the wrong clock. After a clock was five days ahead, this alert lasts
                 three more days.
       - {eval_time: 8m, alertname: UnumClocksDiffer, exp_alerts: []}
-  - interval: 1m
-    input_series:
-      - {series: 'unum_replays_total{instance="a",outcome="different"}', values: '0 0 1x90'}
-    alert_rule_test:
-      - eval_time: 5m
-        alertname: UnumReplayDiffers
-        exp_alerts:
-          - exp_labels: {severity: warning, instance: a, outcome: different}
-            exp_annotations:
-              summary: "A replay on a ended in a different state from the node"
-              description: "This is a bug in Unum. Please report it, with the output of unum trace on that host."
-      - {eval_time: 80m, alertname: UnumReplayDiffers, exp_alerts: []}
   # The disk of b hangs for a while, and two nodes say so. Another cluster has a healthy voter of that name.
   - interval: 1m
     input_series:

@@ -229,6 +229,6 @@ extension Agent {
           name: "unum_seed_lookup_failures_total", help: "DNS lookups of a seed that returned no address.",
           value: Double(workers.resolver.failures)))
     }
-    return metrics + tracer.metrics + (disk?.metrics ?? [])
+    return metrics + (disk?.metrics ?? [])
   }
 }

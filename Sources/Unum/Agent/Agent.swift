@@ -19,7 +19,6 @@ final class Agent: Sendable {
   /// The thread pool for blocking calls.
   let threads: NIOThreadPool
   let log: NodeLog
-  let tracer: Tracer
   let datagrams: UDPTransport
   let joinSockets: EphemeralJoinSockets
   let routeVerifier: NIOLoopBoundBox<RouteVerifier>
@@ -58,14 +57,12 @@ final class Agent: Sendable {
     self.alarmSources = alarmSources
     let keys = configuration.given.keys?.ring
     encryption = DatagramEncryption(keys, cluster: configuration.settings.clusterIdentity)
-    core = NIOLockedValueBox(
-      AgentState(published: published, recorder: EventRecorder(limit: configuration.given.traceMemory)))
+    core = NIOLockedValueBox(AgentState(published: published))
     loop = datagrams.loop
     joinSockets = EphemeralJoinSockets(beside: datagrams)
     let clusterHash = Hash.of(configuration.settings.clusterIdentity)
     routeVerifier = .makeBoxSendingValue(RouteVerifier(cluster: clusterHash), eventLoop: datagrams.loop)
     datagramAddress = datagrams.localAddress
-    tracer = Tracer(log: log)
     // The HTTP port is not known yet. `install` replaces this identity.
     let identity = Identity(
       address: advertised.address, name: configuration.name, httpPort: 0,
@@ -178,11 +175,6 @@ extension Agent {
     guard var status = core.withLockedValue({ $0.node?.polledStatus(of: stamp, at: .system) }) else { return nil }
     encryption.addKeys(to: &status.members)
     return status
-  }
-
-  /// Starts a replay of recent events. See `Tracer.trace` for the parameters.
-  func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
-    try tracer.trace(last: last, about: member) { core.withLockedValue { $0.takeSnapshotForReplay(at: .sinceBoot) } }
   }
 }
 

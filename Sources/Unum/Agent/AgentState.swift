@@ -58,27 +58,12 @@ struct AgentState {
   /// How many calls of `Agent.batchRequests` are running.
   var openBatches = 0
   var lastRequestID: UInt64 = 0
-  var recorder: EventRecorder
   var waiting: [RequestID: Client] = [:]
-
-  /// Copies the node and its recorded events for a replay; nil before the node exists, or if nothing is recorded.
-  mutating func takeSnapshotForReplay(at now: Instant) -> (node: Node, past: EventRecorder)? {
-    guard recorder.isOn, let node else { return nil }
-    let past = recorder
-    // Begin a new segment, so that later events do not trigger a copy of the entries shared with `past`.
-    recorder.begin(node, at: now)
-    return (node, past)
-  }
 
   /// Lets the node handle an event; returns nil before the node exists and after its end. The time is read under the
   /// lock, so that the node never sees it go backwards.
   mutating func handle(_ event: Event, moreFollow: Bool = false) -> PendingWork? {
-    // A missing node is caught below, by optional chaining. Testing `node != nil` would copy the node at each event.
-    guard !hasEnded else { return nil }
-    let now = Now.system
-    if recorder.needsNewSegment(at: now.monotonic), let node { recorder.begin(node, at: now.monotonic) }
-    recorder.append(event, at: now, moreFollow: moreFollow)
-    guard let effects = node?.handle(event, at: now, moreFollow: moreFollow) else { return nil }
+    guard !hasEnded, let effects = node?.handle(event, at: .system, moreFollow: moreFollow) else { return nil }
     var work = PendingWork(effects: effects)
     for effect in effects { publish(effect, waking: &work.wakeups) }
     if !moreFollow, let deadline = node?.nextDeadline, mustRescheduleTimer(for: deadline) {

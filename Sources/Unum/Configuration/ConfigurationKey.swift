@@ -15,6 +15,4 @@
   case address, secureAddress
   /// Who may use the routes.
   case tokens, opensNotify, allowedHosts
-  /// Who may ask for traces, and how much the node records for them.
-  case showsTraces, traceMemory
 }

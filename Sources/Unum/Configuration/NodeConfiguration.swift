@@ -52,8 +52,6 @@ public struct NodeConfiguration: Sendable {
   public var startsAlone = false
   /// The interval at which to log the members and the value, a day at most; zero means never. Changes are still logged.
   public var reportInterval = Duration.zero
-  /// How many bytes to spend on recent events, for `/trace`; 0 records nothing.
-  public var traceMemory = 0
   /// How log lines and HTTP errors name a setting. A command-line program can return its flag, such as `--join`.
   public var nameOfSetting: @Sendable (ConfigurationKey) -> String = { "the setting \($0.rawValue)" }
 

@@ -316,10 +316,4 @@ extension UnumNode {
 
   /// A number that grows with each change of any topic.
   package var stateVersion: UInt64 { published.version }
-
-  /// Starts a replay of recent events. See `Tracer.trace` for the parameters.
-  package func trace(last: Duration, about member: String?) throws(Trace.UnavailableError) -> Trace {
-    guard let agent else { throw .off }
-    return try agent.trace(last: last, about: member)
-  }
 }

@@ -20,8 +20,6 @@ struct OptionValue {
   private static let maximumShownLength = 80
   /// The range of a node's time options. A day is ample for both `--report-interval` and `--drain`.
   private static let upToADay = Duration.zero...Duration.seconds(86_400)
-  /// The limit on options in megabytes, far above any real need.
-  private static let maximumMegabytes = 4096
 
   /// With `mayBeSecret`, errors leave out a text that looks like a token or a key.
   init(_ text: String, from source: Source, mayBeSecret: Bool) {
@@ -188,11 +186,5 @@ struct OptionValue {
       throw error("not \(range.formatted)", remedy: "give one such as 1500ms, 30s or 1.5m")
     }
     return time
-  }
-
-  /// Parses megabytes of 2^20 bytes, and returns bytes.
-  func megabytes() throws(ConfigurationError) -> Int {
-    let megabytes = try count(in: 0...OptionValue.maximumMegabytes)
-    return megabytes * 1024 * 1024
   }
 }

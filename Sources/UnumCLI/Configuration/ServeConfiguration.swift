@@ -10,12 +10,7 @@ struct ServeConfiguration: Sendable {
   var secrets = SecretSettings()
   var certificate = CertificateFiles()
 
-  init() {
-    node.reportInterval = .seconds(5)
-    // 1 MiB holds nine minutes of a quiet node's trace, or 5,000 writes. With a smaller buffer, the minute before a
-    // partition would be gone by the time somebody asks.
-    node.traceMemory = 1 << 20
-  }
+  init() { node.reportInterval = .seconds(5) }
 
   func httpAddress() throws(StartError) -> Address { try server.bindAddress(for: node) }
 }

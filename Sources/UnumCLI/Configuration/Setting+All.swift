@@ -178,22 +178,12 @@ extension Setting {
 
   // MARK: Diagnostics
 
-  static let diagnostics = [logLevel, logFormat, reportInterval, traceFrom, traceMemory]
+  static let diagnostics = [logLevel, logFormat, reportInterval]
 
   static let reportInterval = Setting(
     "report-interval", .text("time"), variable: "REPORT_INTERVAL", default: "5",
     help: "Time between log lines of members and state; 0 means never."
   ) { configuration, given in configuration.node.reportInterval = try given.time() }
-
-  static let traceFrom = Setting(
-    "trace-from", .choice("clients", of: TraceAccess.self), variable: "TRACE_FROM", default: "loopback",
-    help: "Who may ask for /trace: loopback (this machine) or any."
-  ) { configuration, given in configuration.server.routes.showsTraces = try given.choice(of: TraceAccess.self) == .any }
-
-  static let traceMemory = Setting(
-    "trace-memory", .text("MB"), variable: "TRACE_MEMORY", default: "1",
-    help: "MB of memory for recent events, shown by /trace; 0 turns it off."
-  ) { configuration, given in configuration.node.traceMemory = try given.megabytes() }
 
   // `unum local` takes these two as well.
 
@@ -206,9 +196,4 @@ extension Setting {
     "log-format", .choice("format", of: LogFormat.self), variable: "LOG_FORMAT", default: "text",
     help: "text or json; the log goes to standard error."
   ) { configuration, given in configuration.log.format = try given.choice(of: LogFormat.self) }
-}
-
-/// The clients that may read `/trace`.
-private enum TraceAccess: String, CaseIterable {
-  case loopback, any
 }

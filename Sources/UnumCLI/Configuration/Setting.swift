@@ -91,8 +91,6 @@ struct Setting: Sendable {
     case .tokens: .tokenFile
     case .opensNotify: .openNotify
     case .allowedHosts: .allowedHost
-    case .showsTraces: .traceFrom
-    case .traceMemory: .traceMemory
     case .initialValue, .initialGeneration, .initialTimer: .initial
     case .address: .http
     case .secureAddress: .https

@@ -58,10 +58,6 @@ struct ClientSetup: Sendable {
       try await run(command)
     } catch let error as StoreError {
       failure = await self.failure(for: error)
-    } catch let error as NodeError {
-      let detail = error.description.adding(sentence: target.originDescription)
-      let reason = StoreError.Code.unavailable.rawValue
-      failure = CommandError(exitCode: .noResponse, reason: reason, detail: detail, failures: [error])
     } catch {
       failure = error
     }

@@ -14,7 +14,7 @@ enum StrayWords {
   private static let plausibleTimes = Duration.zero...Duration.seconds(10 * 365 * 86_400)
   /// The options that take a time, by command.
   private static let timeOptions = [
-    "get": "--timeout", "set": "--for", "add": "--timeout", "watch": "--timeout", "trace": "--last",
+    "get": "--timeout", "set": "--for", "add": "--timeout", "watch": "--timeout",
     "lock": "--for, --timeout or --at-least",
   ]
 

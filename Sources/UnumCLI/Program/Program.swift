@@ -169,8 +169,8 @@ struct RootCommand: ParsableCommand {
     version: UnumNode.version,
     subcommands: [
       ServeCommand.self, LocalCommand.self, GetCommand.self, SetCommand.self, AddCommand.self, WatchCommand.self,
-      LockCommand.self, StatusCommand.self, MembersCommand.self, HistoryCommand.self,
-      TraceCommand.self, KeygenCommand.self, HealthCommand.self,
+      LockCommand.self, StatusCommand.self, MembersCommand.self, HistoryCommand.self, KeygenCommand.self,
+      HealthCommand.self,
     ],
     defaultSubcommand: ServeCommand.self)
 }

@@ -1,9 +1,6 @@
-// Members, history and traces of a node, for operators and their tools.
+// Members, history and health of a node, for operators and their tools.
 //
 // If no node is ready, these calls use one that is not, because operators need them to find out what is wrong.
-
-import NIOCore
-import ServiceLifecycle
 
 extension ClusterClient {
   /// The formats in which a node writes a response.
@@ -66,42 +63,5 @@ extension ClusterClient {
     request.accept = format.mediaTypes
     let served = try await driver.call(.read, request, decode: { $0.text })
     return NodeReply(text: served.value, address: served.node.name, state: served.head.state)
-  }
-
-  /// What the best node did lately, line by line. By default, nodes serve traces only to their own machine.
-  ///
-  /// The client buffers unread lines in memory. A node serves one trace at a time, so a slow reader must not hold it
-  /// up.
-  /// - Parameters:
-  ///   - last: how far back, in whole milliseconds; ten minutes at most.
-  ///   - member: the name or address of a member, to get only the lines about it.
-  ///   - format: with JSON, all lines together are one object.
-  /// - Throws: as ``members()`` does. The sequence throws a ``NodeError`` if the response is truncated.
-  package func trace(
-    last: Duration = .seconds(60), about member: String? = nil, as format: Format = .text
-  ) async throws(StoreError) -> some AsyncSequence<String, any Error> & Sendable {
-    var request = ClientRequest("trace", query: ["last": last.asParameter])
-    request.query["about"] = member
-    request.accept = format.mediaTypes
-    request.isStream = true
-    request.limit = .max
-    request.timeout = tuning.traceTimeout
-    let served = try await driver.call(.slowRead, request) { [transport] node, request throws(NodeError) in
-      let (head, parts) = try await transport.open(request, to: node)
-      return Served(value: parts, node: node, head: head)
-    }
-    let parts = served.value
-    // The stream calls this closure once for each line, until it returns nil.
-    return AsyncThrowingStream<String, any Error> {
-      try await cancelWhenGracefulShutdown {
-        do {
-          for try await case .line(let line) in parts { return line }
-        } catch {
-          // Cancelling the task cancels the request, whose failure may arrive before the end of the stream.
-          if !Task.isCancelled { throw error }
-        }
-        return nil
-      }
-    }
   }
 }

@@ -15,7 +15,7 @@
 enum CallKind: CaseIterable {
   /// A read that a node answers at once, and that several nodes may get at the same time.
   case read
-  /// A read that takes time or effort: a linearizable one, or a trace.
+  /// A read that takes time, because it goes through the voters.
   case slowRead
   case write
   case forcedWrite

@@ -21,21 +21,16 @@ struct FailoverDriver: Sendable {
   /// Nil in a client of one node, whose caller has chosen that node and needs no warning about it.
   let logger: Logger?
 
-  /// Sends a request to the best node, and decodes the whole response. If `decode` throws, the node has failed.
+  /// Sends a request to the best node, and decodes the whole response. If `decode` throws, the node has failed. Probes
+  /// that are still open at the end are cancelled.
   func call<Value: Sendable>(
     _ kind: CallKind, _ request: ClientRequest,
     decode: @escaping @Sendable (ClientResponse) throws(NodeError) -> Value
   ) async throws(StoreError) -> Served<Value> {
-    try await call(kind, request) { [transport] node, request throws(NodeError) in
+    let attempt: Attempt<Value> = { [transport] node, request throws(NodeError) in
       let response = try await transport.send(request, to: node)
       return Served(value: try decode(response), node: node, head: response.head)
     }
-  }
-
-  /// Makes `attempt` at the best node. Probes that are still open at the end are cancelled.
-  func call<Value: Sendable>(_ kind: CallKind, _ request: ClientRequest, attempt: @escaping Attempt<Value>)
-    async throws(StoreError) -> Served<Value>
-  {
     let call = Call(driver: self, failover: Failover(kind, probeDelay: probeDelay), request: request, attempt: attempt)
     resolver.addObserver(call) { [wake = call.wake] in wake.yield(nil) }
     defer { resolver.removeObserver(call) }
@@ -167,7 +162,7 @@ private final class Call<Value: Sendable> {
   private func serve(from node: Endpoint) -> Result<Served<Value>, StoreError> {
     guard let response = responses[node.id] else { preconditionFailure("\(node.name) serves without a response") }
     driver.warn(ofDenialsAmong: failover.failures, using: node)
-    // The voters' value and a trace are right whatever the node's state.
+    // The voters' value is right whatever the node's state.
     if failover.kind != .slowRead { driver.warn(about: node, in: response.head.state, after: failover.kind) }
     return .success(response)
   }

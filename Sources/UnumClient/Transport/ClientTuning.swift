@@ -4,9 +4,6 @@ package struct ClientTuning: Sendable {
   package var watchTimeout: Duration = .seconds(9)
   /// The time between a named watch's heartbeats: a third of the 45 s for which a node counts each.
   package var heartbeatInterval: Duration = .seconds(15)
-  /// The silence after which a trace fails. A busy node may need a long time to replay its recorded events before it
-  /// sends the first line.
-  package var traceTimeout: Duration = .seconds(60)
   /// The timeout of a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
   package var firstLookupTimeout: Duration = .seconds(30)
   /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.

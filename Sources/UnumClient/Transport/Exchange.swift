@@ -39,7 +39,7 @@ struct ClientRequest: Sendable {
   /// The caller must have checked that a TCP connection opens.
   var handshakeTime: Duration?
   /// The maximum size of a response, in bytes: enough for 10,000 members with the longest names and all alarms.
-  var limit = 16 * 1024 * 1024
+  static let maximumResponseSize = 16 * 1024 * 1024
 
   init(_ path: String, query: [String: String] = [:], cluster: String? = nil, isWrite: Bool = false) {
     self.path = path
@@ -279,7 +279,9 @@ final class Exchange: HTTPClientResponseDelegate {
       if request.isStream { state.size = rest.count }
     }
     state.pendingBytes += rest
-    guard state.size <= request.limit else { throw NodeError(node, .broken("the answer is too long")) }
+    guard state.size <= ClientRequest.maximumResponseSize else {
+      throw NodeError(node, .broken("the answer is too long"))
+    }
     if request.isStream, !isErrorBody { state.timeoutStart = .now() }
     return lines
   }

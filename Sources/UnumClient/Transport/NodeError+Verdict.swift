@@ -41,7 +41,7 @@ extension NodeError {
     if refusal.reason == .notReady { return .notReady }
     switch HTTPResponseStatus(statusCode: refusal.status) {
     case .unauthorized, .forbidden: return .denied
-    case .requestTimeout, .tooManyRequests, .serviceUnavailable: return .busy
+    case .requestTimeout, .serviceUnavailable: return .busy
     default: break
     }
     let isClientError = refusal.status < 500

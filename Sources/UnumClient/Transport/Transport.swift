@@ -81,25 +81,6 @@ final class Transport: Sendable {
     return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
   }
 
-  /// Sends a request, and returns the response's head and a stream of its lines. Releasing the stream closes the
-  /// connection.
-  func open(_ request: ClientRequest, to node: Endpoint) async throws(NodeError) -> (
-    NodeHeaders, AsyncThrowingStream<Exchange.Part, any Error>
-  ) {
-    let (parts, sink) = AsyncThrowingStream.makeStream(of: Exchange.Part.self)
-    let cancel = start(request, to: node, onPart: { sink.yield($0) }, onEnd: { sink.finish(throwing: $0) })
-    sink.onTermination = { termination in
-      if case .cancelled = termination { cancel() }
-    }
-    do {
-      // Read only the head, and leave the lines for the caller.
-      for try await case .head(let head) in parts { return (head, parts) }
-      throw CancellationError()
-    } catch {
-      throw NodeError(node, error)
-    }
-  }
-
   /// Asks for a node's headers. The HTTP status does not matter: a draining node says 503, and serves as before.
   func probe(_ node: Endpoint, in cluster: String?) async throws(NodeError) -> NodeHeaders {
     do {

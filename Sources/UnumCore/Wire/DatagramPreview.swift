@@ -1,4 +1,4 @@
-// Reads a few fields of a datagram without decoding it, for code that looks at every datagram, such as a trace.
+// Reads a few fields of a datagram without decoding it, for code that looks at every datagram.
 
 /// A few fields of a datagram, at their fixed offsets. Only its length is checked: it may be arbitrary bytes.
 package struct DatagramPreview: Sendable {

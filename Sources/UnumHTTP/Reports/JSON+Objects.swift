@@ -23,13 +23,6 @@ extension JSON {
     let ready = true
     let reason: String
   }
-
-  /// The summary that follows the lines of a trace.
-  struct TraceEnd: Encodable {
-    let events: Int
-    let tookMs: Double
-    let exact: Bool
-  }
 }
 
 extension Duration {

@@ -53,10 +53,7 @@ struct RouteError: Error, Sendable {
   var stamp: Stamp? { current ?? receipt?.stamp }
 
   /// Whether the same request may well succeed in a second.
-  fileprivate var isTransient: Bool {
-    if reason == .checkFailed || reason == .off { return false }
-    return status == .serviceUnavailable || status == .tooManyRequests
-  }
+  fileprivate var isTransient: Bool { status == .serviceUnavailable && reason != .checkFailed }
 }
 
 // MARK: Redaction

@@ -17,7 +17,6 @@ extension UnumRoutes {
     case .set, .add: try set(request)
     case .notify: try notify(request)
     case .watch: try watch(request)
-    case .trace: .task { [self] () async throws(RouteError) in try trace(request) }
     // Decoding a large body takes up to a millisecond, which is too long for the event loop.
     case .flags where request.bodySize > HTTPLimits.maximumBodySize:
       .task { [self] () async throws(RouteError) in .ready(flags(request)) }
@@ -193,26 +192,5 @@ extension UnumRoutes {
       position.lastEventID = Stamp(text: lastEventID)
     }
     return position
-  }
-
-  /// Handles `/trace`. Traces show all messages, so by default only clients on the node's machine get them. A proxy on
-  /// that machine makes every client look local, so we also refuse requests with a header such as `Forwarded`.
-  private func trace(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
-    guard configuration.showsTraces || request.isFromThisMachine else {
-      throw RouteError(
-        .forbidden, "remote traces are not allowed",
-        remedy: "Run unum trace on this node's own machine, without a proxy", about: [.showsTraces])
-    }
-    // A minute is what people mean by "just now".
-    let last = try request.duration("last", allowed: WaitTime.traceRange) ?? .seconds(60)
-    do {
-      let trace = try node.trace(last: last, about: request["about"])
-      return .ready(TraceText.response(trace, about: request["about"], request.format))
-    } catch {
-      switch error {
-      case .busy: throw RouteError(.busy, "this node is making another trace", remedy: "Try again in a second")
-      case .off: throw RouteError(.off, "tracing is turned off on this node", about: [.traceMemory])
-      }
-    }
   }
 }

@@ -22,8 +22,6 @@ public final class UnumRoutes: Sendable {
     public var allowedHosts: [String] = []
     /// Sites whose pages may read flags, `/get` and `/watch`, but never write, as in `https://shop.example.com:8443`.
     public var allowedOrigins: [String] = []
-    /// Whether other machines, and requests that a proxy forwards, may ask for traces.
-    public var showsTraces = false
     /// How many clients may wait for a change at once. Each takes 10 KB, or up to 90 KB with a huge request.
     public var watchers = 1024
     /// How many connections one machine may keep when there is no room for others; nil for a sixteenth of all

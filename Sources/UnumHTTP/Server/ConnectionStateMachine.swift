@@ -34,15 +34,13 @@ struct ConnectionStateMachine {
     /// batches. If the process has just stalled, the write waits longer (see `turnEnded`). Can move to: responding,
     /// responded.
     case held(RequestSummary)
-    /// The routes have the request. Can move to: idle, polling, watching, streaming, responded.
+    /// The routes have the request. Can move to: idle, polling, watching, responded.
     case responding(RequestSummary)
     /// A long poll waits for a change. Can move to: responding.
     case polling(RequestSummary)
     /// The head of a stream of events is sent. `heartbeat` is the sweep at which the next heartbeat is due. Can move
     /// to: idle, responded.
     case watching(ResponseFraming, heartbeat: Int)
-    /// The head of a long report is sent, and a task writes the rest. Can move to: idle, responded.
-    case streaming(ResponseFraming)
     /// The last response is written, and further input is thrown away. Can move to: flushing.
     case responded
     /// The last response is on its way to the kernel. Can move to: lingering.
@@ -59,8 +57,6 @@ struct ConnectionStateMachine {
     case whole
     /// Server-sent events, which are sent when the `Broadcaster` visits.
     case events
-    /// A long report, which a task writes in pieces.
-    case stream
   }
 
   enum Event {
@@ -87,7 +83,6 @@ struct ConnectionStateMachine {
     /// The broadcaster visits this watcher. `isOver` means that the wait must end: the watcher's slot is cancelled, or
     /// its long poll has a new value or has timed out.
     case visited(isOver: Bool)
-    case streamEnded
     case flushed
     case serverEntered(ServerPhase)
     case swept
@@ -118,7 +113,7 @@ struct ConnectionStateMachine {
     /// Leave the broadcaster, let the routes respond to the poll, and pass in `responseReady`.
     case respondToPoll
     case sendEvents(isChunked: Bool, isHeartbeatDue: Bool)
-    /// End the body. A stream of events first sends what it still has, and leaves the broadcaster.
+    /// Send the events that the stream still has, leave the broadcaster, and end the body.
     case endStream(isChunked: Bool)
     /// End the client's stream or long poll. A write goes on.
     case endWatch
@@ -212,8 +207,6 @@ struct ConnectionStateMachine {
     case .responseReady(let body): return respond(with: body, at: sweep)
     case .pollBegan: return beginPoll(at: sweep)
     case .visited(let isOver): return visit(isOver: isOver, at: sweep)
-    case .streamEnded:
-      if case .streaming(let framing) = state { return endStream(framing, at: sweep) }
     case .flushed:
       guard case .flushing = state else { return nil }
       enter(.lingering, at: sweep)
@@ -242,7 +235,7 @@ struct ConnectionStateMachine {
 
   private var acceptsInput: Bool {
     switch state {
-    case .idle, .receiving, .held, .responding, .polling, .watching, .streaming: true
+    case .idle, .receiving, .held, .responding, .polling, .watching: true
     case .responded, .flushing, .lingering, .aborted, .closed: false
     }
   }
@@ -290,7 +283,6 @@ struct ConnectionStateMachine {
     switch sentBody {
     case .whole: endResponse(framing, at: sweep)
     case .events: enter(.watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds), at: sweep)
-    case .stream: enter(.streaming(framing), at: sweep)
     }
     return .respond(framing)
   }
@@ -301,11 +293,6 @@ struct ConnectionStateMachine {
     } else {
       enter(.idle(isNew: false), at: sweep)
     }
-  }
-
-  private mutating func endStream(_ framing: ResponseFraming, at sweep: Int) -> Action {
-    endResponse(framing, at: sweep)
-    return .endStream(isChunked: framing.isChunked)
   }
 
   private mutating func beginPoll(at sweep: Int) -> Action? {
@@ -322,7 +309,9 @@ struct ConnectionStateMachine {
     case .polling:
       if let timeoutAction = enforceTimeouts(at: sweep) { return timeoutAction }
       return .setTimer
-    case .watching(let framing, _) where isOver: return endStream(framing, at: sweep)
+    case .watching(let framing, _) where isOver:
+      endResponse(framing, at: sweep)
+      return .endStream(isChunked: framing.isChunked)
     // A client that does not read skips values, and gets the newest one once it has room.
     case .watching where !isWritable: return enforceTimeouts(at: sweep)
     case .watching(let framing, let heartbeat):
@@ -331,7 +320,7 @@ struct ConnectionStateMachine {
       let isHeartbeatDue = sweep >= heartbeat
       if isHeartbeatDue { state = .watching(framing, heartbeat: sweep + HTTPLimits.heartbeatSeconds) }
       return .sendEvents(isChunked: framing.isChunked, isHeartbeatDue: isHeartbeatDue)
-    case .idle, .receiving, .held, .responding, .streaming, .responded, .flushing, .lingering, .aborted, .closed:
+    case .idle, .receiving, .held, .responding, .responded, .flushing, .lingering, .aborted, .closed:
       return nil
     }
   }
@@ -350,7 +339,7 @@ struct ConnectionStateMachine {
     case .responding(let request):
       let error = request.isWrite ? RouteError.interrupted(by: problem, hasVoters: hasVoters) : problem
       refusal = refuse(error, isHead: request.isHead, at: sweep)
-    case .idle, .watching, .streaming, .responded, .flushing, .lingering, .aborted: refusal = nil
+    case .idle, .watching, .responded, .flushing, .lingering, .aborted: refusal = nil
     case .closed: return nil
     }
     enter(.aborted, at: sweep)
@@ -385,7 +374,7 @@ struct ConnectionStateMachine {
     case .receiving(let framer): return receive(framer, at: sweep)
     case .responded: return beginClosing(at: sweep)
     // While a response is pending we read only to notice that the client has gone.
-    case .held, .responding, .polling, .watching, .streaming, .flushing: return readIfNeeded()
+    case .held, .responding, .polling, .watching, .flushing: return readIfNeeded()
     case .lingering where input != .closed: return readIfNeeded()
     case .lingering, .aborted:
       enter(.closed, at: sweep)
@@ -436,7 +425,7 @@ struct ConnectionStateMachine {
     case .idle(isNew: true) where sweep - since <= 1: .unfinished(since: since)
     case .idle: .idle(since: since)
     case .receiving: .unfinished(since: since)
-    case .held, .responding, .polling, .watching, .streaming: .busy(since: since)
+    case .held, .responding, .polling, .watching: .busy(since: since)
     }
   }
 

@@ -24,8 +24,6 @@ final class HTTPConnection: ChannelInboundHandler {
   private var response: RouteResponse?
   /// The output buffer, which is reused from one response to the next.
   private var output = ByteBuffer()
-  /// The promise that a stream waits for while the connection is not writable.
-  private var writablePromise: EventLoopPromise<Void>?
   /// The present long poll or stream of events, while the machine is polling or watching.
   private var waiting: (longPoll: LongPoll, deadline: NIODeadline)?
   private var events: EventStream?
@@ -102,7 +100,6 @@ final class HTTPConnection: ChannelInboundHandler {
     unsubscribe()
     table.remove(self)
     client.endAllWaits()
-    writablePromise.take()?.fail(ChannelError.ioOnClosedChannel)
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -134,25 +131,15 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {
-    if context.channel.isWritable {
-      writablePromise.take()?.succeed()
-      // The client is reading the last response, so that response no longer counts towards the memory limit.
-      let isBetweenRequests = request == nil
-      if isBetweenRequests { table.releaseBody(of: self) }
-    }
+    // The client is reading the last response, so that response no longer counts towards the memory limit.
+    let isBetweenRequests = request == nil
+    if context.channel.isWritable, isBetweenRequests { table.releaseBody(of: self) }
     handle(.writabilityChanged(context.channel.isWritable))
   }
 
   /// Takes the routes' response to the present request.
   func responseReady(_ response: consuming RouteResponse) {
-    let body: ConnectionStateMachine.Body =
-      if response.stream == nil {
-        .whole
-      } else if events != nil {
-        .events
-      } else {
-        .stream
-      }
+    let body: ConnectionStateMachine.Body = response.stream == nil ? .whole : .events
     // The action `.respond` takes the response from this property. If the request was aborted, we discard it below.
     self.response = consume response
     handle(.responseReady(body))
@@ -275,39 +262,10 @@ final class HTTPConnection: ChannelInboundHandler {
       send(bytes)
       if !machine.isWritable { table.charge(self, forBody: min(bytes.capacity, Self.maximumResponseCharge)) }
     }
-    guard framing.hasBody, let stream = response.stream else { return }
+    guard case .watching = machine.state else { return }
     try? context?.channel.syncOptions?.setOption(.writeBufferWaterMark, value: Self.streamWaterMark)
     output = ByteBuffer()  // A stream does not use this buffer, so free it.
-    if case .watching = machine.state {
-      subscribe()
-    } else {
-      begin(stream, isChunked: framing.isChunked)
-    }
-  }
-
-  private func begin(_ stream: @escaping RouteResponse.Stream, isChunked: Bool) {
-    table.jobs.yield { [loopBoundSelf] in
-      do {
-        try await stream { text in
-          let readyForMore = loopBoundSelf.eventLoop.flatSubmit {
-            loopBoundSelf.value.send(piece: text, isChunked: isChunked)
-          }
-          try await readyForMore.get()
-        }
-        loopBoundSelf.run { $0.handle(.streamEnded) }
-      } catch {
-        loopBoundSelf.run { $0.handle(.aborted(.stopped)) }
-      }
-    }
-  }
-
-  /// Sends a piece of a stream. The future succeeds once the connection has room for more.
-  private func send(piece text: String, isChunked: Bool) -> EventLoopFuture<Void> {
-    if let piece = StreamPiece(text) { send(piece.bytes(isChunked: isChunked)) }
-    let isOpen = context != nil
-    guard isOpen else { return table.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
-    if !machine.isWritable { writablePromise = table.loop.makePromise() }
-    return writablePromise?.futureResult ?? table.loop.makeSucceededVoidFuture()
+    subscribe()
   }
 
   /// Writes the bytes, and usually flushes at the end of the loop's turn. There are two exceptions. An unwritable

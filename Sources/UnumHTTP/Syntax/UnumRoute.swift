@@ -26,8 +26,6 @@ import NIOHTTP1
   case summary
   /// `/openapi.json`: the description of this interface, for tools.
   case openapi
-  /// `/trace`: what the node did lately.
-  case trace
   /// `/history`: the last values, and who wrote them.
   case history
   /// `/ofrep/v1/evaluate/flags`, with or without a key: the value as feature flags, for OpenFeature.
@@ -174,10 +172,6 @@ extension UnumRoute {
     case .summary: .init("/", .reads, needs: .read, methods: [.GET, .HEAD])
     case .openapi:
       .init("/openapi.json", .reads, needs: [], methods: [.GET, .HEAD], examples: [("", "all of this, for tools")])
-    case .trace:
-      .init(
-        "/trace", .reads, needs: .admin, methods: [.GET, .HEAD], parameters: ["last", "about"],
-        examples: [("", "what this node did in the last minute, and why, for its own machine")])
     case .history:
       .init(
         "/history", .reads, needs: .admin, methods: [.GET, .HEAD],

@@ -1,6 +1,6 @@
 import UnumCore
 
-/// The times that the routes take in `?wait=`, `?timeout=` and `?last=`.
+/// The times that the routes take in `?wait=` and `?timeout=`.
 package enum WaitTime {
   /// The longest wait: more than proxies allow by default (a minute), but short enough that abandoned waits end.
   package static let maximumWait: Duration = .seconds(300)
@@ -11,6 +11,4 @@ package enum WaitTime {
   /// How long a node waits for the stamp of `?seen=`. It is far longer than gossip takes, and yet short, because a
   /// proxy may try every node in turn.
   static let forSeen: Duration = .milliseconds(500)
-  /// How far back a trace may reach: a node remembers ten minutes.
-  package static let traceRange = Duration.milliseconds(1)...Duration.seconds(600)
 }

@@ -13,7 +13,6 @@ extension Cluster {
     self.init(seed: configuration.seed, conditions: configuration.conditions, tracing: tracing)
     self.mutation = mutation
     invariants.ignored = ignored
-    if configuration.isRecorded { replays = ReplayRecorders() }
     for seeds in configuration.seeds { addHost(seeds: seeds, settings: configuration.settings) }
     if let roles = configuration.roles { assignRoles(roles) }
     for host in configuration.disks { addDisk(to: host) }
@@ -309,7 +308,6 @@ extension Cluster {
       let boot = BootID(high: UInt64(host), low: UInt64(hosts[host].process))
       return Encryption(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
     }
-    replays?.processStarted(on: host)
     let newViolation = invariants.checkStart(of: host, with: nodes[host].stamp, at: time)
     violation = violation ?? newViolation
     invariants.processStarted(host, nodes[host], on: hosts[host], at: time)

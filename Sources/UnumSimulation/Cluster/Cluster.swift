@@ -29,8 +29,6 @@ package struct Cluster {
   /// The number of the last status poll that each host has finished.
   var statusRounds: [Int: UInt64] = [:]
   var invariants = Invariants()
-  /// The recorded events of the hosts' processes; nil if they will not be replayed.
-  var replays: ReplayRecorders?
   /// The voters and followers; nil without voters.
   var roles: ConsensusRoles?
   /// The armed power cut, which a later vote will trigger.
@@ -155,7 +153,6 @@ package struct Cluster {
     let previouslyShown = nodes[host].replica.register.tagged
     var effects: [Effect] = []
     if let delivered = mutated(event, for: host) {
-      record(delivered, on: host, at: now, moreFollow: moreFollow)
       effects = nodes[host].handle(delivered, at: now, moreFollow: moreFollow)
     }
     if let mutation { effects = mutation.effects(host, event, effects) }
@@ -187,17 +184,6 @@ package struct Cluster {
   private func mutated(_ event: Event, for host: Int) -> Event? {
     guard let mutation else { return event }
     return mutation.event(host, event)
-  }
-
-  /// Records an event for `TraceReplayCheck`, if recording is on.
-  private mutating func record(_ event: Event, on host: Int, at now: Now, moreFollow: Bool) {
-    guard replays != nil else { return }
-    let needsCheckpoint = replays?.needsCheckpoint(host, at: now.monotonic) == true
-    if needsCheckpoint { replays?.saveCheckpoint(host, with: nodes[host], at: now.monotonic) }
-    var recordedEvent: Event? = event
-    if let mutation { recordedEvent = mutation.record(host, event) }
-    guard let recordedEvent else { return }
-    replays?.append(recordedEvent, on: host, at: now, moreFollow: moreFollow)
   }
 
   var hostsSnapshot: HostsSnapshot { HostsSnapshot(hosts: hosts, mappings: mappings, time: time) }

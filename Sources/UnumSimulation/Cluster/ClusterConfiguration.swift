@@ -16,8 +16,6 @@ package struct ClusterConfiguration: Sendable {
   package var clockOffsets: [Duration] = []
   /// The keys that all hosts encrypt with.
   package var keys: KeyRing<SimulatedKey>?
-  /// Whether to record each process's events, so that `TraceReplayCheck` can replay them. Recording costs memory.
-  package var isRecorded = false
 
   package init(seed: UInt64, seeds: [[[Int]]]) {
     self.seed = seed

@@ -85,7 +85,6 @@ package struct Trial: Sendable {
     ConvergedVotersCheck.checkTimersEnd(on: cluster.running, &cluster)
     QuiescenceCheck.run(on: &cluster)
     QuorumCheck.run(on: &cluster, seed: seed)
-    TraceReplayCheck.run(on: &cluster)
     let violation = cluster.violation ?? cluster.invariants.checkHistory(at: cluster.time)
     return Summary(
       violation: violation, settling: settling,
@@ -127,7 +126,6 @@ extension Trial {
     configuration.roles?.usesImage = kinds.contains(.clonedDisk)
     configuration.keys = keys
     configuration.clockOffsets = clockOffsets
-    configuration.isRecorded = true
     return configuration
   }
 

@@ -172,8 +172,6 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case quiescent
     /// Most nodes know that a node has left before anybody finds it dead.
     case goodbyeIsHeard
-    /// Replaying the events of a process's last minute reproduces the exact state of its node.
-    case replaysAreExact
 
     /// The rules that hold only as long as no disk forgets a vote.
     static let needingDurableVotes: Set<Rule> = [

@@ -43,10 +43,6 @@
 
   /// The request did not arrive in time.
   case tooSlow = "too_slow"
-  /// The node is making another trace.
-  case busy
-  /// The node keeps no traces.
-  case off
   /// The node is behind the stamp in `seen=`.
   case behind
   /// The connection is older than a stall of the node, so its client may have given up.
@@ -104,9 +100,8 @@
     case .urlTooLong: 414
     case .expectationFailed: 417
     case .otherHost: 421
-    case .busy: 429
     case .headersTooLarge: 431
-    case .checkFailed, .off, .behind, .stalled, .notReady, .overloaded, .aboveCeiling, .noQuorum, .notBootstrapped,
+    case .checkFailed, .behind, .stalled, .notReady, .overloaded, .aboveCeiling, .noQuorum, .notBootstrapped,
       .noSeat, .disksLost, .timeout, .belowKnown:
       503
     case .tooFewCopies, .unknown: 504

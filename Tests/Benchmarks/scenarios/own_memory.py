@@ -16,7 +16,7 @@ from unum_harness.node import Node
 from unum_harness.processes import Process, Sandbox
 from unum_harness.waiting import until
 
-WRITE_COUNT = 30_000  # Enough to fill the trace several times.
+WRITE_COUNT = 30_000  # Enough to fill the history many times, and to show a small leak in each write.
 WATCHER_COUNT = 1000  # Just below a node's default limit.
 SETTLE_SECONDS = 12  # A node returns free memory every ten seconds, and reads its certificate every two.
 

@@ -46,14 +46,6 @@ def test_wakeups_may_drift_with_the_load_but_not_pile_up(rise_per_cycle, grows):
     assert keeps_growing(Resource.WAKEUPS, samples) == grows
 
 
-@pytest.mark.parametrize("allowance, grows", [(3000, False), (2999, True)])
-def test_a_buffer_may_fill_up_to_its_allowance(allowance, grows):
-    # The median rises by 3,000 from the second quarter to the fourth.
-    samples = range(0, 6000, 500)
-
-    assert keeps_growing(Resource.MEMORY, samples, allowance) == grows
-
-
 def test_too_few_samples_do_not_pass():
     with pytest.raises(AssertionError, match="prove nothing"):
         keeps_growing(Resource.MEMORY, samples=[20] * 11)

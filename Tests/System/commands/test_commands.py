@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from unum_harness.commands import ExitStatus, assert_fails, bash_wrapper, run, unum, write_secret
+from unum_harness.commands import ExitStatus, assert_fails, bash_wrapper, unum, write_secret
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 CLOSED_ADDRESS = "127.0.0.1:1"
@@ -204,33 +204,6 @@ def test_a_watch_that_changes_nodes_skips_older_stamps(start, spawn):
     second.write(9)  # The newer stamp 3.9.
 
     until(lambda: watch.output().endswith("6\n9\n"))
-
-
-# unum trace
-
-
-def test_trace_shows_what_a_node_did_and_starts_no_thread_pool(start):
-    # Only NIO's singleton pools would start a thread for each processor. These variables simulate many processors.
-    processors = 64
-    node = start(NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=processors, NIO_SINGLETON_GROUP_LOOP_COUNT=processors)
-    node.await_writable()
-
-    whole = unum(f"trace {node.url}").stdout
-    about_itself = unum(f"trace {node.url} --about n1 --last 4s").stdout
-    as_json = unum(f"trace {node.url} --about n1 --last 600s --json").stdout
-    about_unknown_member = unum(f"trace {node.url} --about n9").stdout
-
-    assert ": set 42\n" in whole
-    assert "Nothing in this time" not in whole
-    assert about_itself.endswith("the replay ended in the node's own state.\n")
-    assert '"exact":true' in as_json
-    assert about_unknown_member.startswith("Nothing in this time mentions n9; ")
-
-    # `cat` fails if a thread exits meanwhile. NIO puts "SGLTN" into the names of its singleton threads.
-    thread_names = run(f"cat /proc/{node.process.pid}/task/*/comm || true").splitlines()
-    singleton_threads = [name for name in thread_names if "SGLTN" in name]
-    assert 0 < len(thread_names) < processors / 2
-    assert singleton_threads == []
 
 
 # unum health

@@ -41,14 +41,13 @@ COMMANDS = [
     "members {}",
     "health --json {}",
     "history --json {}",
-    "trace --last 1s {}",
     "status --json {}",
     "watch --json {}",
     "lock --no-wait {} -- true",
 ]
 # The commands that get a real response at a bad address: a report, a state, or that there are no voters.
 SERVED_BY_FAULT = {
-    "unready node": {"members", "history", "trace", "status", "watch", "lock"},
+    "unready node": {"members", "history", "status", "watch", "lock"},
     "other tokens": {"health"},
 }
 

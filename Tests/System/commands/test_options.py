@@ -33,7 +33,6 @@ GIVEN_TWICE = "given more than once; give it only once"
         "set 5 --wait most",
         "set 5 --wait=-3",
         "set 5 --wait 0",
-        "trace --last soon",
     ],
 )
 def test_an_invalid_value_is_a_usage_error(arguments):
@@ -66,7 +65,6 @@ def test_an_invalid_value_is_a_usage_error(arguments):
         ("--notify=a,None", "'none' cannot be used with hosts"),
         ("--join a --join ''", "names no host"),
         ("--allowed-host a:1 --allowed-host b", "is not a plain host name"),
-        ("trace --last 1h", "--last 1h: not a time from 1ms to 10m; "),
         ("set 5 --wait all --timeout 1h", "not a time from 0 to 5m; "),
         ("watch --bit 64", "--bit 64: not a bit; give a number from 0 to 63"),
         ("watch --bit=-1", "not a bit"),
@@ -332,7 +330,6 @@ COMPLETIONS = {
     "unum serve --jo": "--join",
     "unum --log-level w": "warning",
     "unum local --log-format j": "json",
-    "unum --trace-from a": "any",
     "unum set 5 --wait m": "majority",
     "unum --data /pro": "/proc",
     "unum get --ca-file /proc/upt": "/proc/uptime",

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from unum_harness.client import request
-from unum_harness.commands import ExitStatus, bash_wrapper, unum, unum_command
+from unum_harness.commands import ExitStatus, bash_wrapper, run, unum, unum_command
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.tools.notify_socket import NotifySocket
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
@@ -411,3 +411,18 @@ def test_all_threads_share_one_malloc_arena_unless_more_are_configured(start, va
     node = start(**variables).await_writable()
 
     assert has_extra_arenas(node.process) == expects_extra_arenas
+
+
+def test_a_node_starts_no_thread_for_each_processor(start):
+    # Only NIO's singleton pools would do that. These variables simulate many processors.
+    processors = 64
+    pool_sizes = {"NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT": processors, "NIO_SINGLETON_GROUP_LOOP_COUNT": processors}
+    node = start(disk=True, **pool_sizes).await_writable()
+    assert node.ask("GET /history").status == 200
+
+    # `cat` fails if a thread exits meanwhile. NIO puts "SGLTN" into the names of its singleton threads.
+    thread_names = run(f"cat /proc/{node.process.pid}/task/*/comm || true").splitlines()
+
+    singleton_threads = [name for name in thread_names if "SGLTN" in name]
+    assert 0 < len(thread_names) < processors / 2
+    assert singleton_threads == []

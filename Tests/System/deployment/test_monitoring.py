@@ -228,7 +228,6 @@ CONNECTION_LIMIT = 1024
 UNREADABLE_SUMMARY = r"<no value>|<error|\d\.\d{4}"
 
 ALERTS_TESTED_ONLY_BY_PROMTOOL = {
-    "UnumReplayDiffers",  # Only a bug in the program can raise it.
     "UnumKeyChangeUnfinished",  # It takes minutes, even with the speedup.
 }
 ALERTS_WITH_SEPARATE_TESTS = {

@@ -20,8 +20,8 @@ pytestmark = pytest.mark.slow
 PROXY_NAME = "value.example.org"
 TOKEN = "canary-7d1fe0c2b9-of-the-proxy"
 ADMIN = f"Authorization: Bearer {TOKEN}"
-BLOCKED_ROUTES = ["/notify", "/notify/{value}/{generation}", "/history", "/trace"]
-DISGUISED_BLOCKED_PATHS = ["/%74race", "//trace", "/%68istory", "/notify%2F6/99", "/x/../notify/6/99"]
+BLOCKED_ROUTES = ["/notify", "/notify/{value}/{generation}", "/history"]
+DISGUISED_BLOCKED_PATHS = ["//history", "/%68istory", "/notify%2F6/99", "/x/../notify/6/99"]
 # In seconds. Such a sync outlasts a write's timeout of 2 s, but does not count as hung.
 SLOW_SYNC_TIME = 3
 
@@ -40,7 +40,7 @@ def make_certificate(directory):
 @pytest.fixture
 def nodes(network, tmp_path):
     make_certificate(tmp_path)
-    options = ["--size", 3, "--allowed-host", PROXY_NAME, "--trace-from", "any"]
+    options = ["--size", 3, "--allowed-host", PROXY_NAME]
     options += ["--https", ":8443", "--tls-cert-file", tmp_path / "ca.crt", "--tls-key-file", tmp_path / "tls.key"]
     nodes = network.cluster(3, *options, tokens=f"admin {TOKEN}\n", disks=True)
     until(lambda: nodes[0].ask("GET /set/0?wait=3", ADMIN).status == 200 and all(node.is_ready() for node in nodes))
@@ -164,7 +164,7 @@ def test_every_route_reaches_a_node_unless_it_is_blocked_on_purpose(client, node
         assert not is_from_node(response), path
 
     # The proxy lets this pass, and relies on the node not to resolve the dots.
-    assert get_verbatim(client, "/get/../trace").status_code == 404
+    assert get_verbatim(client, "/get/../history").status_code == 404
 
 
 def test_an_event_stream_passes_through_the_proxy(client):

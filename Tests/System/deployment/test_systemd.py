@@ -65,9 +65,7 @@ def test_a_started_unit_is_ready_and_reports_to_systemd(machine):
     data_permissions = machine.run("stat -Lc %a /var/lib/unum")
     assert data_permissions == "700"
 
-    # Even after serving a trace, the node stays below `TasksMax`. Count its threads, because that limit may not be
-    # enforced in these namespaces.
-    assert machine.ask("GET /trace").status == 200
+    # The node stays below `TasksMax`. Count its threads, because that limit may not be enforced in these namespaces.
     pid = machine.unit_property("MainPID")
     threads = machine.run(f"ls /proc/{pid}/task").split()
     assert len(threads) < int(machine.unit_property("TasksMax"))

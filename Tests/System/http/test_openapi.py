@@ -153,7 +153,6 @@ def assert_response_is_documented(document, operation, node, query="", header=No
         ("?after=99999999.1&wait=1ms", None),
         ("", "If-None-Match: *"),
         ("", "Sec-Fetch-Site: cross-site"),
-        ("?last=1s", "Via: 1.1 proxy"),
     ],
 )
 def test_each_response_is_documented(node, document, operations, query, header):
@@ -161,13 +160,11 @@ def test_each_response_is_documented(node, document, operations, query, header):
         assert_response_is_documented(document, operation, node, query, header)
 
 
-def test_each_response_of_a_restricted_node_is_documented(start, document, operations):
+def test_each_response_of_a_node_with_tokens_is_documented(start, document, operations):
     with_tokens = start(tokens="read " + "r" * 24)
-    without_traces = start("--trace-memory", "0")
 
     for operation in operations:
         assert_response_is_documented(document, operation, with_tokens)
-        assert_response_is_documented(document, operation, without_traces)
 
 
 def test_each_response_is_documented_while_a_timer_runs(start, document, operations):
@@ -193,7 +190,6 @@ def test_each_response_is_documented_while_a_timer_runs(start, document, operati
         ("GET /get", {"after": "0.1"}, "wait", ["0", "300", "300s", "5m", "300000ms", "007s"]),
         ("POST /set/{value}", {"wait": "1"}, "timeout", ["120s", "2m", "1500ms", "3"]),
         ("POST /set/{value}", {"timeout": "1ms"}, "wait", ["all", "01", "100000"]),
-        ("GET /trace", {"about": "nobody"}, "last", ["600", "600s", "10m", "1500ms"]),
     ],
 )
 def test_a_parameters_pattern_matches_what_the_node_accepts(

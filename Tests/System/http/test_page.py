@@ -762,7 +762,7 @@ HOSTILE_PAGE = """<!doctype html>
   }
 
   const attempts = [attempt("/get")];
-  for (const path of ["/set/669", "/notify/670/99", "/get?seen=99.671", "/trace"]) {
+  for (const path of ["/set/669", "/notify/670/99", "/get?seen=99.671", "/history"]) {
     for (const method of ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]) {
       attempts.push(attempt(path, { method, mode: "cors" }));
       attempts.push(attempt(path, { method, mode: "no-cors" }));

@@ -174,23 +174,6 @@ def test_a_response_confirms_the_clients_connection_header(node, line, version, 
     assert response.headers["connection"] == option
 
 
-def test_a_stream_over_http_1_0_has_no_chunks_and_ends_with_its_connection(node):
-    connection = node.connect().send("GET /trace?last=1ms", "Connection: keep-alive", version="1.0")
-
-    assert connection.head().headers["connection"] == "close"
-    # The body ends with the trace's last word, not with a final chunk.
-    assert connection.read_to_end().endswith(b" state.\n")
-
-
-def test_a_request_that_is_pipelined_behind_a_stream_is_served_after_it(node):
-    connection = node.connect().write(request("GET /trace?last=1ms") + request("GET /livez"))
-
-    trace = connection.response()
-    livez = connection.response()
-    assert trace.status == 200
-    assert livez.status == 200
-
-
 def test_each_line_of_a_repeated_header_counts(node):
     matching = f'If-None-Match: "{node.etag()}"'
     other = 'If-None-Match: "0.41"'
@@ -288,11 +271,10 @@ def test_head_has_the_headers_of_get_and_no_body(node, path):
     assert headers_without_date(head) == headers_without_date(get)
 
 
-@pytest.mark.parametrize("path", ["/watch", "/trace?last=1ms"])
-def test_head_of_a_stream_leaves_the_connection_usable(node, path):
+def test_head_of_a_stream_leaves_the_connection_usable(node):
     connection = node.connect()
 
-    head = connection.ask(f"HEAD {path}")
+    head = connection.ask("HEAD /watch")
 
     assert "content-length" not in head.headers
     assert head.headers["transfer-encoding"] == "chunked"

@@ -149,8 +149,6 @@ REQUESTS_BY_PROBLEM = {
         "GET /watch?flags=maybe",
         "GET /watch?after=x",
         "GET /watch?seen=x",
-        "GET /trace?last=x",
-        "GET /trace?last=11m",
     ],
     Problem(400, "unknown_parameter"): [
         "GET /get?sen=1.5",
@@ -162,7 +160,7 @@ REQUESTS_BY_PROBLEM = {
         "GET /livez?x=1",
         "GET /readyz?x=1",
         "GET /metrics?x=1",
-        "GET /trace?x=1",
+        "GET /history?x=1",
         "GET /openapi.json?x=1",
     ],
     Problem(400, "no_size"): ["POST /set/5?wait=majority"],
@@ -282,7 +280,6 @@ READ_METHODS = "GET, HEAD, OPTIONS"
         ("/livez", READ_METHODS),
         ("/readyz", READ_METHODS),
         ("/metrics", READ_METHODS),
-        ("/trace", READ_METHODS),
         ("/history", READ_METHODS),
         ("/openapi.json", READ_METHODS),
         ("/ofrep/v1/evaluate/flags", "POST, OPTIONS"),
@@ -446,7 +443,7 @@ def test_the_root_as_text_shows_the_value_and_the_routes(node):
     response = node.ask("GET /?format=text", "Accept: text/html")
 
     assert "one integer: -5 now" in response.text
-    for path in "/get", "/set", "/watch", "/members", "/trace":
+    for path in "/get", "/set", "/watch", "/members", "/history":
         assert path in response.text
 
 
@@ -519,7 +516,7 @@ def test_requests_are_counted_by_route_and_status(start):
         ("GET /members", "members 200", 2),
         ("GET /livez", "livez 200", 2),
         ("GET /readyz", "readyz 200", 2),
-        ("GET /trace", "trace 200", 2),
+        ("GET /history", "history 200", 2),
         ("POST /notify/1/1", "notify 200", 2),
         ("GET /watch?after=x", "watch 400", 2),
         ("G(T /", "other 400", 1),

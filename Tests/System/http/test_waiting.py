@@ -230,6 +230,7 @@ def test_an_http_1_0_client_gets_a_stream_without_chunks_that_ends_with_the_conn
     node = start()
     connection = node.connect().send("GET /watch", "Connection: keep-alive", version="1.0")
     head = connection.head()
+    assert head.headers["connection"] == "close"
     assert "transfer-encoding" not in head.headers
     assert "content-length" not in head.headers
 

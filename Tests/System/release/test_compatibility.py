@@ -44,7 +44,6 @@ COMMON_SERIES = [
     *labelled("cluster_info", "unum_cluster", "unum"),
     *labelled("members", "status", "alive suspect dead left replaced"),
     *labelled("members_convergence", "copy", "current behind unheard"),
-    *labelled("replays_total", "outcome", "exact different"),
     *labelled("messages_dropped_total", "reason", DROP_REASONS),
     *datagram_counters("sent"),
     *datagram_counters("received"),
@@ -77,7 +76,6 @@ ROUTES = {
     "/livez": "GET cluster format",
     "/readyz": "GET cluster format",
     "/metrics": "GET cluster format",
-    "/trace": "GET about cluster format last",
     "/history": "GET cluster format",
     "/ofrep/v1/evaluate/flags/{key}": "POST cluster format",
     "/ofrep/v1/evaluate/flags": "POST If-None-Match cluster format",
@@ -86,13 +84,13 @@ ROUTES = {
 VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUSTER_ADDR CLUSTER_NAME CLUSTER_SIZE
     CONNECTIONS_PER_CLIENT DATA_DIR DRAIN_SECONDS EXPECT_WATCH HTTPS_ADDR HTTP_ADDR INITIAL_VALUE KEY_FILE LOG_FORMAT
     LOG_LEVEL NODE_NAME NOTIFY_ADDR OPEN_NOTIFY REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE
-    TRACE_FROM TRACE_MEMORY UNUM_ADDR UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR
+    UNUM_ADDR UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR
     UNUM_TOKEN_FILE UNUM_VALUE VOTERS WATCHERS""".split()
 OPTIONS = {
     "serve": """advertise join bind http name cluster size voters initial notify data alone secrets-dir
         allowed-host allowed-origin token-file open-notify key-file https tls-cert-file tls-key-file
         connections-per-client watchers expect-watch drain
-        log-level log-format report-interval trace-from trace-memory""",
+        log-level log-format report-interval""",
     "local": "nodes voters http log-level log-format",
     "get": "linearizable timeout etag hex binary bits json cluster secrets-dir token-file ca-file",
     "set": "for then force bit if wait timeout etag json cluster secrets-dir token-file ca-file",
@@ -101,7 +99,6 @@ OPTIONS = {
     "lock": "for no-wait timeout at-least keep-daemons quiet cluster secrets-dir token-file ca-file",
     "members": "all json cluster secrets-dir token-file ca-file",
     "history": "json cluster secrets-dir token-file ca-file",
-    "trace": "last about json cluster secrets-dir token-file ca-file",
     "keygen": "",
     "status": "json cluster secrets-dir token-file ca-file",
     "health": "http live voter json cluster secrets-dir token-file ca-file",

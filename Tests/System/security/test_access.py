@@ -61,7 +61,7 @@ def protected(start_shared):
 
 
 @pytest.mark.parametrize(
-    "token, read_status, write_status, trace_status",
+    "token, read_status, write_status, admin_status",
     [
         (None, 401, 401, 401),
         (UNKNOWN_TOKEN, 401, 401, 401),
@@ -70,7 +70,7 @@ def protected(start_shared):
         (ADMIN, 200, 200, 200),
     ],
 )
-def test_a_token_grants_its_own_scope_and_all_lower_ones(protected, token, read_status, write_status, trace_status):
+def test_a_token_grants_its_own_scope_and_all_lower_ones(protected, token, read_status, write_status, admin_status):
     before = protected.stamp(READER)
 
     assert statuses(protected, PUBLIC_REQUESTS, token) == {200}
@@ -78,7 +78,7 @@ def test_a_token_grants_its_own_scope_and_all_lower_ones(protected, token, read_
     assert protected.ask("GET /get?seen=0.42", token).status == read_status
     assert statuses(protected, SETS + NOTIFIES, token) == {write_status}
     assert protected.ask("POST /set", token, body="5").status == write_status
-    assert protected.ask("GET /trace", token).status == trace_status
+    assert protected.ask("GET /history", token).status == admin_status
 
     if write_status == 200:
         assert protected.stamp(READER) > before
@@ -104,7 +104,7 @@ def test_reads_are_public_if_there_is_no_read_token(start, options, notify_statu
 
     assert statuses(node, READS) == {200}
     assert statuses(node, SETS) == {401}
-    assert node.ask("GET /trace").status == 401
+    assert node.ask("GET /history").status == 401
     assert statuses(node, NOTIFIES) == {notify_status}
 
 

@@ -1,4 +1,4 @@
-"""No token and no key leaks into a log, a response, a trace, a metric, a data file or /proc.
+"""No token and no key leaks into a log, a response, a metric, a data file or /proc.
 
 The nodes log at the most verbose level. The tests search for the middle of each token and for every fragment of each
 key, so they also find a secret that was truncated or mistyped.
@@ -38,7 +38,6 @@ PATHS = [
     "/livez",
     "/readyz",
     "/openapi.json",
-    "/trace",
     "/nowhere",
     "/history",
     "/status",
@@ -166,7 +165,7 @@ def test_commands_leak_no_secret_from_a_wrong_a_malformed_or_a_valid_token_file(
     variables = {"UNUM_TOKEN_FILE": token_file, "UNUM_ADDR": nodes[0].url}
 
     def all_commands_succeed():
-        commands = ["get", "set 6", "members", "trace", "history"]
+        commands = ["get", "set 6", "members", "history"]
         results = [run_without_leak(command, **variables) for command in commands]
         return all(result.returncode == 0 for result in results)
 

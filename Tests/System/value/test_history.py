@@ -214,6 +214,15 @@ def test_a_file_with_one_named_and_one_unnamed_writer_counts_as_shared(start):
     assert rows[-1] == ("2.1", "a shared file")
 
 
+PROXY_HEADERS = [
+    "Forwarded: for=10.0.0.2",
+    "X-Forwarded-For: 10.0.0.2",
+    "x-forwarded-proto: https",
+    "X-Real-IP: 10.0.0.2",
+    "Via: 1.1 proxy",
+]
+
+
 def test_a_remote_client_cannot_hide_its_name_by_claiming_a_shared_token(network):
     node = network.host("10.0.0.1/24").start(tokens=TOKENS).await_writable(AS_ROOT)
     remote_host = network.host("10.0.0.2/24")
@@ -221,12 +230,14 @@ def test_a_remote_client_cannot_hide_its_name_by_claiming_a_shared_token(network
     # With this header, a command says that its token is from a shared file. Only local clients are believed.
     curl = f"curl -fsS -H '{AS_ALICE}' -H 'Unum-Shared-Token: true'"
 
-    # One write comes directly, and one as if through a proxy on the node's host.
+    # One write comes directly, and the others as if through a proxy on the node's host.
     remote_host.run(f"{curl} 10.0.0.1:8080/set/1")
-    node.host.run(f"{curl} -H 'X-Forwarded-For: 10.0.0.2' 127.0.0.1:8080/set/2")
+    for value, header in enumerate(PROXY_HEADERS, start=2):
+        node.host.run(f"{curl} -H '{header}' 127.0.0.1:8080/set/{value}")
 
-    writes = history(node)[-2:]
-    assert column(writes, "token") == ["alice@ops", "alice@ops"]
+    write_count = 1 + len(PROXY_HEADERS)
+    writes = history(node)[-write_count:]
+    assert column(writes, "token") == ["alice@ops"] * write_count
 
 
 def test_a_changed_bit_is_named_only_if_the_old_or_the_new_value_has_four_digits(start):
@@ -370,7 +381,7 @@ def test_the_history_command_only_warns_about_a_member_with_http_on_loopback(net
 def test_a_command_without_a_sufficient_token_says_what_it_needs(start, tmp_path):
     node = start(tokens=f"read {READ_TOKEN}\n{TOKENS}")
 
-    for command in "members", "trace", "history":
+    for command in "members", "history":
         result = unum([command, node.url])
         assert result.returncode == ExitStatus.FAILURE, command
         assert "--token-file" in result.stderr, command

@@ -295,12 +295,12 @@ def test_on_a_nodes_host_every_command_needs_only_the_secrets_directory(network,
         return unum(command, wrapper=node.host.nsenter, UNUM_SECRETS_DIR=secrets_directory)
 
     assert run_on(h2, "set 0").stdout == "0\n"
-    for command in "get", "add 0", "lock -- true", "members", "trace", "health", "health --voter h2":
+    for command in "get", "add 0", "lock -- true", "members", "health", "health --voter h2":
         assert run_on(h1, command).returncode == ExitStatus.SUCCESS, command
     until(lambda: run_on(h1, "status").returncode == ExitStatus.SUCCESS)
 
     h1.host.set_names({"h1": ["10.0.0.1"]})
-    assert run_on(h1, "trace https://h1:8443").returncode == ExitStatus.SUCCESS
+    assert run_on(h1, "members https://h1:8443").returncode == ExitStatus.SUCCESS
 
     result = run_on(h1, "history")
     assert result.returncode == ExitStatus.SUCCESS

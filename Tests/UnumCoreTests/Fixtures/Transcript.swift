@@ -230,8 +230,20 @@ struct Transcript {
     case .commit(let state): "commit round \(state.round)"
     // A voter claims its seat with a batch that follows no round.
     case .submit(_, let batch) where batch.after == 0: "submit a claim to its seat"
-    case .submit(_, let batch): "submit \(batch.operations.map(\.description)) after round \(batch.after)"
-    default: message.description
+    case .submit(_, let batch): "submit \(batch.operations.map(text)) after round \(batch.after)"
+    case .forwardingTokenWanted: "wants a forwarding token"
+    case .forwardingToken(let token, _, _) where token.problem == nil: "gives a forwarding token"
+    case .forward(let forward): "forwards its batch \(forward.id.number), of \(forward.operations.count)"
+    case .verdict(let id, .applied(let before), _): "batch \(id.number) was applied to \(before.description)"
+    default: "\(message)"
+    }
+  }
+
+  private func text(_ operation: ConsensusOperation) -> String {
+    switch (operation.change, operation.condition) {
+    case (.set(let value)?, nil): "set \(value)"
+    case (.add(let amount)?, nil): "add \(amount)"
+    default: "\(operation)"
     }
   }
 
@@ -264,7 +276,7 @@ struct Transcript {
   }
 
   private func text(_ result: RequestResult) -> String {
-    if case .done(let stamp, nil) = result { text(stamp) } else { result.description }
+    if case .done(let stamp, nil) = result { text(stamp) } else { "\(result)" }
   }
 
   private func text(_ stamp: Stamp) -> String { "\(stamp.value)@\(stamp.generation)" }

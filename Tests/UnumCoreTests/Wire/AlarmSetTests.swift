@@ -39,7 +39,6 @@ struct AlarmSetTests {
     _ = fixture.handle(.alarmsChanged([]))
     let ended = try ack(to: Peer(1), &fixture)
     #expect(raised.message.alarms == Self.alarms)
-    #expect(raised.message.description.hasSuffix("; alarms: no_quorum"))
     #expect(ended.message.alarms?.isEmpty == true)
     #expect(ended.size == raised.size - 4)
   }

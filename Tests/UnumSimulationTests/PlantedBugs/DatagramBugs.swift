@@ -184,12 +184,6 @@ enum DatagramBugs {
         return effects.filter { !$0.isSend }
       }
     },
-    PlantedBug("a write is missing in what a node records", breaks: .replaysAreExact, noOtherRule: true) { bug in
-      bug.record = { _, event in
-        if case .writeRequested = event { return nil }
-        return event
-      }
-    },
   ]
 }
 

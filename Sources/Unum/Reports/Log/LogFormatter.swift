@@ -202,12 +202,6 @@ package struct LogFormatter: Sendable {
 }
 
 extension LogFormatter {
-  static let replayDiffers = LogLine(
-    .event(.error),
-    "A replay of this node's last minutes ended in a different state from the node. This is a bug in Unum: please "
-      + "report it, with what /trace says"
-  ).event("replay_differs")
-
   static func notForced(_ stamp: Stamp, _ error: ForcedWrite.CannotForceError) -> LogLine {
     LogLine(.event(.warning), error.warning(about: stamp)).event("write_not_forced", stamp)
   }

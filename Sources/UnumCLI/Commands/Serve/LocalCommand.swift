@@ -130,8 +130,6 @@ private struct LocalCluster: Service {
     node.nameOfSetting = { "unum serve \(Setting.of($0).flag)" }
     node.voters = (0..<voters).map(LocalCluster.name)
     if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
-    // All nodes share 8 MB, so that a hundred of them stay small.
-    node.traceMemory = (8 << 20) / nodes
     let port = http.port == 0 ? 0 : http.port + UInt16(index)
     var server = UnumServer.Configuration(address: "\(http.with(port: port))")
     server.openFiles = openFiles / nodes

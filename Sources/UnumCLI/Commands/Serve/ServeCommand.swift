@@ -31,7 +31,7 @@ struct ServeCommand: AsyncParsableCommand {
   @OptionGroup(title: "Security") private var security: SettingOptionGroup<Security>
   @OptionGroup(title: "TLS") private var tls: SettingOptionGroup<TLS>
   @OptionGroup(title: "Clients") private var clients: SettingOptionGroup<Clients>
-  @OptionGroup(title: "Log and trace") private var diagnostics: SettingOptionGroup<Diagnostics>
+  @OptionGroup(title: "Log") private var diagnostics: SettingOptionGroup<Diagnostics>
 
   /// The flags that were given, by name.
   private var flags: [String: String] {

@@ -13,8 +13,6 @@ package struct Mutation {
   package var clock: (_ host: Int, Now) -> Now = { $1 }
   /// The event that the node gets in place of this one; nil drops it.
   package var event: (_ host: Int, Event) -> Event? = { $1 }
-  /// The event that is recorded in place of this one; nil records nothing.
-  package var record: (_ host: Int, Event) -> Event? = { $1 }
   /// The effects that are performed in place of the node's. The event is the unmodified one.
   package var effects: (_ host: Int, Event, [Effect]) -> [Effect] = { $2 }
   /// The deadline that is used in place of the node's.

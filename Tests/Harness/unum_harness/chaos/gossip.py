@@ -46,9 +46,6 @@ class GossipRun(Run):
             self._heal()
             self.observer.stop_writing()
             self._check_healed_cluster()
-            if self.report.violations:
-                # A restart erases a node's trace.
-                self._save_traces()
             self._check_rolling_restart()
         finally:
             self.observer.stop()

@@ -33,9 +33,7 @@ def medians(samples: Sequence[float]) -> list[float]:
     return [statistics.median(samples[start:end]) for start, end in itertools.pairwise(boundaries)]
 
 
-def keeps_growing(resource: Resource, samples: Sequence[float], allowance: float = 0) -> bool:
-    """`allowance` is the total growth that is expected because a bounded buffer fills."""
+def keeps_growing(resource: Resource, samples: Sequence[float]) -> bool:
     _warm_up, second, third, fourth = medians(samples)
     smaller_rise = min(third - second, fourth - third)
-    total_rise = fourth - second
-    return smaller_rise >= MINIMUM_RISE[resource] and total_rise > allowance
+    return smaller_rise >= MINIMUM_RISE[resource]

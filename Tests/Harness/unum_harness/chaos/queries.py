@@ -17,14 +17,10 @@ from unum_harness.stamp import Stamp
 TIMEOUT = 2.0
 # Just after its start, a node delays a write until it knows the cluster's value, for about 3 s.
 WRITE_TIMEOUT = 5.0
-# To serve its trace, a node replays its recorded events, about ten thousand a second.
-TRACE_TIMEOUT = 30.0
 # How often a watcher that receives nothing checks whether it should keep watching.
 POLL_INTERVAL = 0.05
-MIB = 1024 * 1024
 # Far more than a correct node sends, and little enough to hold in memory.
-MAXIMUM_RESPONSE_SIZE = 1 * MIB
-MAXIMUM_TRACE_SIZE = 256 * MIB
+MAXIMUM_RESPONSE_SIZE = 1024 * 1024
 # "generation.value", or with a timer "generation.value.milliseconds.then".
 ETAG = re.compile(r'"\d{1,20}\.-?\d{1,20}(\.\d{1,20}\.-?\d{1,20})?"')
 EVENT_ID = re.compile(r"\d+\.-?\d+")
@@ -79,12 +75,10 @@ class Contradiction(QueryError):
     """The body and the ETag of the response have different values."""
 
 
-def ask(
-    address: Address, line: str, *headers: str, timeout: float = TIMEOUT, maximum_size: int = MAXIMUM_RESPONSE_SIZE
-) -> Response:
+def ask(address: Address, line: str, *headers: str, timeout: float = TIMEOUT) -> Response:
     """The response to a request such as "GET /livez"."""
     with _as_query_error(line):
-        client = _client(address, maximum_size=maximum_size)
+        client = _client(address, maximum_size=MAXIMUM_RESPONSE_SIZE)
         return client.ask(line, "Connection: close", *headers, timeout=timeout, host=address.host)
 
 
@@ -166,14 +160,6 @@ def certificate_serial(address: Address) -> int:
         with contextlib.closing(connection):
             certificate: Any = cast(ssl.SSLSocket, connection.socket).getpeercert()
         return int(certificate["serialNumber"], base=16)
-
-
-def trace(address: Address) -> str:
-    """What a node did in the last ten minutes, as far as it remembers."""
-    line = "GET /trace?last=600s"
-    response = ask(address, line, timeout=TRACE_TIMEOUT, maximum_size=MAXIMUM_TRACE_SIZE)
-    with _parsing_success(line, response):
-        return response.text
 
 
 # Parsing.

@@ -245,19 +245,8 @@ class Run(abc.ABC):
                     self.report.violation(Kind.ENDED, f"{node_name(node)} wrote: {line.strip()[:200]}")
 
     def save_evidence(self) -> None:
-        """Saves each node's log and trace, and each watch's output, in the run's directory."""
+        """Saves each node's log and each watch's output in the run's directory."""
         for node in self.engine.created_nodes():
             self.engine.path(node, "log").write_text(self.engine.logs(node))
         for name in self.engine.watches:
             (self.directory / f"{name}.log").write_text(self.engine.watch_output(name))
-        self._save_traces()
-
-    def _save_traces(self) -> None:
-        for node in self.engine.created_nodes():
-            path = self.engine.path(node, "trace")
-            if path.exists():
-                continue
-            try:
-                path.write_text(queries.trace(self.engine.client_address(node)))
-            except queries.QueryError as error:
-                self.report.log(f"no trace of {node_name(node)}: {error}")

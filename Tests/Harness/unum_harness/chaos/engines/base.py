@@ -164,8 +164,6 @@ class Engine(abc.ABC):
             "CLUSTER_NAME": "chaos",
             "CLUSTER_SIZE": str(self.node_count),
             "LOG_LEVEL": "debug",
-            # Traces are requested from outside the node's container.
-            "TRACE_FROM": "any",
             "DRAIN_SECONDS": str(DRAIN_SECONDS),
         }
         if self.has_disks:

@@ -1,7 +1,9 @@
-// Events and effects as short sentences, for the traces of the simulation and of a running node.
+// Events and effects as short sentences, for traces.
+
+import UnumCore
 
 extension Event {
-  package var description: String {
+  var description: String {
     switch self {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
@@ -37,7 +39,7 @@ extension Event {
 extension Effect {
   /// The effect for a line of a trace; empty for a report, because the caller uses the log's wording for that. It is
   /// also empty for `confirmFresh`, which follows every ack.
-  package var description: String {
+  var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
     case .notify(.member(_, let http, _), let stamp, _): "notify of \(stamp.description) to \(http)"
@@ -61,7 +63,7 @@ extension Effect {
 }
 
 extension RequestResult {
-  package var description: String {
+  var description: String {
     switch self {
     case .done(let stamp, notForced: nil): "it is \(stamp.description)"
     case .done(let stamp, _): "it is \(stamp.description), not forced"
@@ -98,6 +100,44 @@ extension UnreadyReason {
     case .withoutSeat: "a voter without its seat"
     case .notStoring(let reason): "without a working disk (\(reason))"
     }
+  }
+}
+
+extension Write.Change {
+  var description: String {
+    switch self {
+    case .set(let value): "set \(value)"
+    case .setTimed(let value, let duration, nil): "set \(value) for \(duration.inLargestUnit)"
+    case .setTimed(let value, let duration, let then?): "set \(value) for \(duration.inLargestUnit), then \(then)"
+    case .setBit(let bit, true): "set bit \(bit) on"
+    case .setBit(let bit, false): "set bit \(bit) off"
+    case .add(let amount): "add \(amount)"
+    }
+  }
+}
+
+extension ConsensusOperation {
+  var description: String {
+    let action = change?.description ?? "read"
+    guard let condition else { return action }
+    return "\(action) if it is \(condition.text)"
+  }
+}
+
+extension Ballot {
+  fileprivate var description: String { "ballot \(counter) of seat \(seat)" }
+}
+
+extension ConsensusState {
+  fileprivate var description: String {
+    if round == 0 { return "nothing" }
+    return "round \(round) with \(stamp.description)"
+  }
+}
+
+extension VoterRecord {
+  fileprivate var description: String {
+    "a promise to \(promised.description), and \(state.description) from ballot \(accepted.counter)"
   }
 }
 
