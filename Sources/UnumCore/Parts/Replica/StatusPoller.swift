@@ -114,11 +114,14 @@ struct StatusPoller: Equatable, Sendable {
   }
 
   /// A member's reply from the last round, if it makes another ping unnecessary.
-  private func reusableReply(of member: Address, for stamp: Stamp, _ context: Context) -> Reply? {
-    guard let reply = reply(of: member) else { return nil }
+  ///
+  /// Voters are always asked. An operator who has just stopped one goes on to the next if the status is healthy, and two
+  /// stopped voters may be a lost quorum.
+  private func reusableReply(of address: Address, for stamp: Stamp, _ context: Context) -> Reply? {
+    guard let reply = reply(of: address), let member = context.members[address] else { return nil }
+    let isVoter = context.settings.voters?.seat(of: member.name) != nil
     let isFresh = context.time - reply.sentAt < StatusPoller.replyLifetime
-    guard isFresh, reply.stamp.covers(stamp) else { return nil }
-    guard reply.incarnation == context.members[member]?.incarnation else { return nil }
+    guard !isVoter, isFresh, reply.stamp.covers(stamp), reply.incarnation == member.incarnation else { return nil }
     return reply
   }
 

@@ -12,8 +12,8 @@ struct StatusPollerTests {
   private static let cutOff = AlarmSet(kinds: [.cutOff])
 
   /// A node that probes nobody, so that all its pings are for clients.
-  private static func withoutProbes(peers: Int) -> NodeFixture {
-    var fixture = NodeFixture.preloaded(peers: peers)
+  private static func withoutProbes(peers: Int, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
+    var fixture = NodeFixture.preloaded(peers: peers, change)
     fixture.node.detector.probe.stop()
     fixture.advance(by: .seconds(6))
     return fixture
@@ -61,6 +61,15 @@ struct StatusPollerTests {
     effects = fixture.requestStatus()
     #expect(effects.pinged.count == 1)
     #expect(fixture.polledMembers[1].alarms.isEmpty)
+  }
+
+  @Test func `a voter is asked in every round, however fresh its last reply is`() {
+    var fixture = Self.withoutProbes(peers: 2) { $0.voters = VoterSet([Peer(1).name]) }
+    fixture.requestStatus()
+
+    let effects = fixture.requestStatus()
+
+    #expect(effects.pinged == [Peer(1).address])
   }
 
   @Test func `a member is pinged again after a write, and after its restart`() {
