@@ -247,6 +247,93 @@ def test_a_voter_on_a_copy_of_another_voters_disk_is_told_to_empty_it(cluster, t
     until(lambda: "Restart the voter that has the copy on an empty directory" in cluster["b"].log())
 
 
+# The status at a replacement, which tells an operator when to go on to the next voter
+
+
+def status_at(node):
+    return unum(f"status {node.url}")
+
+
+def assert_status_fails_until(node, explanation):
+    """Runs the status again and again until it has this explanation. It must fail each time."""
+
+    def explains():
+        result = status_at(node)
+        assert result.returncode == ExitStatus.FAILURE, result.stdout
+        return explanation in result.stdout
+
+    until(explains, description=f"the status says: {explanation}")
+
+
+def kill(node):
+    node.kill()
+
+
+def pause(node):
+    node.process.pause()
+
+
+# A killed process closes its connections, so the others notice at once. A paused one is silent, like a lost machine.
+with_each_kind_of_failure = pytest.mark.parametrize("fail", [kill, pause])
+
+
+@with_each_kind_of_failure
+def test_the_status_succeeds_at_a_replacement_that_can_vote(cluster, fail):
+    fail(cluster["c"])
+    replacement = cluster.start("replacement", name="c")
+
+    until(lambda: status_at(replacement).returncode == ExitStatus.SUCCESS)
+
+    # Without b, a write needs the replacement's vote.
+    cluster["b"].kill()
+    assert cluster["a"].ask("POST /add/1?timeout=15s").etag == "1.43"
+
+
+@with_each_kind_of_failure
+def test_the_status_fails_at_a_replacement_with_a_wrong_name(cluster, fail):
+    fail(cluster["c"])
+
+    replacement = cluster.start("typo")
+
+    assert_status_fails_until(replacement, "c is away")
+    # Only the status shows the mistake, because the node is a good follower.
+    until(replacement.is_ready)
+    assert_status_fails_until(replacement, "c is away")
+
+
+@with_each_kind_of_failure
+def test_the_status_fails_at_a_node_with_a_wrong_name_as_soon_as_the_old_voter_has_failed(cluster, fail):
+    # This node joins first, so that the old voter's reply to the first status is only a moment old at the second.
+    replacement = cluster.start("typo")
+    until(lambda: status_at(replacement).returncode == ExitStatus.SUCCESS)
+
+    fail(cluster["c"])
+
+    assert_status_fails_until(replacement, "c is away")
+
+
+@with_each_kind_of_failure
+def test_the_status_fails_at_a_replacement_whose_disk_cannot_store_its_seat(cluster, fail):
+    # This node joins first, but gets no seat while the old voter runs.
+    replacement = cluster.start("replacement", name="c")
+    assert_status_fails_until(replacement, "have not given it its seat")
+
+    with syncs_take(FOREVER, [replacement]):
+        fail(cluster["c"])
+
+        assert_status_fails_until(replacement, "the disk of c hangs")
+
+
+@with_each_kind_of_failure
+def test_the_status_fails_at_a_replacement_that_no_quorum_can_admit(cluster, fail):
+    for name in "a", "c":
+        fail(cluster[name])
+
+    replacement = cluster.start("replacement", name="c")
+
+    assert_status_fails_until(replacement, "a is away, c has no seat")
+
+
 # The health check of a voter
 
 
