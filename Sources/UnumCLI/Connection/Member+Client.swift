@@ -1,4 +1,4 @@
-// Reaches a member whose address the user did not give, for data that only that member has, such as its history.
+// Reaches a member whose address the user did not give, for the history that only that member has.
 
 import UnumClient
 

@@ -34,7 +34,7 @@ enum SecretRedactor {
 
   /// The options and variables whose value is a name that messages must show whole.
   private static let optionsWithNames = [
-    "--name", "NODE_NAME", "--cluster", "CLUSTER_NAME", "--voter", "--voters", "VOTERS", "--data", "DATA_DIR", "--",
+    "--name", "NODE_NAME", "--cluster", "CLUSTER_NAME", "--voters", "VOTERS", "--data", "DATA_DIR", "--",
     "--exec",
   ]
 

@@ -45,8 +45,9 @@ extension UnumRoutes {
 
   private func members(_ request: RouteRequest) throws(RouteError) -> ResponseOrWait {
     let showsAll = try request.isOn("all")
-    return report { [self] status in
-      response(with: status, request.format) { status in MembersText.text(status, showsAll: showsAll) }
+    return report { status in
+      RouteResponse(
+        request.format, text: MembersText.text(status, showsAll: showsAll), json: JSON.Status(status: status))
     }
   }
 
@@ -71,7 +72,7 @@ extension UnumRoutes {
     guard let status = await pollMembers(until: request.client.requestCancellation) else {
       throw RouteError(.notReady, "this node has not started, or is stopping", remedy: "Ask another node")
     }
-    return response(with: status, request.format) { StatusText.text($0) + "\n" }
+    return RouteResponse(request.format, text: StatusText.text(status) + "\n", json: JSON.Status(status: status))
   }
 
   /// Asks all members for their status; nil if cancelled. A shutdown must be able to cancel the poll, which takes a
@@ -86,14 +87,6 @@ extension UnumRoutes {
       for await result in results { return result }
       return nil
     }
-  }
-
-  private func response(with status: ClusterStatus, _ format: ResponseFormat, text: (ClusterStatus) -> String)
-    -> RouteResponse
-  {
-    var status = status
-    status.node.httpsPort = securePort.withLockedValue { $0 }
-    return RouteResponse(format, text: text(status), json: JSON.Status(status: status))
   }
 
   private func metrics() async throws(RouteError) -> RouteResponse {

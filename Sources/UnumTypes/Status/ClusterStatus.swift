@@ -13,14 +13,12 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   package struct NodeDetails: Codable, Equatable, Sendable {
     private enum CodingKeys: String, CodingKey {
       case origin, sets
-      case httpsPort = "https_port"
       case overwrittenWrites = "overwritten_writes"
       case unknownWrites = "unknown_writes"
     }
 
     /// How the stamp came to the node, as in `brought by n2`. It names no client, because all readers see the text.
     package var origin: String?
-    package var httpsPort: UInt16?
     /// How many writes the node has accepted, how many of those were overwritten, and how many more may have been.
     package var sets: UInt64 = 0
     package var overwrittenWrites: UInt64 = 0

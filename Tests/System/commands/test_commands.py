@@ -230,12 +230,10 @@ def test_health_prints_one_line_for_a_closed_port():
 def test_the_json_of_health_says_whether_the_check_has_passed(node):
     ready = json.loads(unum(f"health --json {node.url}").stdout)
     closed = json.loads(unum(f"health --json {CLOSED_ADDRESS}").stdout)
-    no_voter = json.loads(unum(f"health --json --voter a {node.url}").stdout)
-    wrong_usage = json.loads(unum("health --json --voter a --live").stdout)
+    wrong_usage = json.loads(unum(f"health --json --http {CLOSED_ADDRESS} {node.url}").stdout)
 
     assert (ready["passed"], ready["alarms"]) == (True, [])
     assert (closed["passed"], closed["reason"]) == (False, "unavailable")
-    assert (no_voter["passed"], no_voter["reason"]) == (False, "not_voting")
     assert (wrong_usage["passed"], wrong_usage["reason"]) == (False, "usage")
 
 
@@ -264,12 +262,6 @@ def test_a_failed_liveness_check_says_where_the_address_came_from():
     origin = f"The node was chosen by HTTP_ADDR={CLOSED_ADDRESS} in the environment"
     assert result.returncode == ExitStatus.FAILURE
     assert result.stdout == f"not alive: nobody listens at {CLOSED_ADDRESS}. {origin}.\n"
-
-
-def test_a_liveness_check_cannot_name_a_voter():
-    result = unum("health --live --voter a")
-
-    assert "cannot be used with --voter" in result.stderr
 
 
 # All commands

@@ -19,7 +19,7 @@ from unum_harness.waiting import until
 
 AS_NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
 CLOSED_PORT = ":8099"
-READING_COMMANDS = ["members", "history", "status", "health", "health --voter h1"]
+READING_COMMANDS = ["members", "history", "status", "health"]
 
 
 @pytest.fixture

@@ -214,9 +214,8 @@ def test_each_command_names_an_unknown_host_once(network, spawn):
     assert REMOVAL_ADVICE in watch.output()
 
 
-@pytest.mark.parametrize("command", ["add 1", "health --voter a"])
-def test_a_command_that_needs_voters_refuses_a_node_of_another_cluster(node, command):
-    result = unum(f"{command} --cluster other {node.url}")
+def test_a_command_that_needs_voters_refuses_a_node_of_another_cluster(node):
+    result = unum(f"add 1 --cluster other {node.url}")
 
     assert result.returncode == ExitStatus.FAILURE
     assert "does not belong to the cluster" in result.stderr

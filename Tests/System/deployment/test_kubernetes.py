@@ -165,7 +165,9 @@ def test_voters_keep_their_counter_while_each_volume_is_replaced(namespace):
     namespace.follow([DEPLOY_VOTERS, AWAIT_ROLLOUT])
     with CounterClients(namespace) as clients, assert_replaces(namespace, "pvc", count=3):
         for pod in namespace.pods():
-            namespace.follow(for_pod(pod, REPLACE_DISK + CHECK_VOTER))
+            namespace.follow(for_pod(pod, REPLACE_DISK))
+            (status,) = for_pod(pod, CHECK_VOTER)
+            until(lambda: "is healthy" in namespace.run(f"{status.line} || true"), timeout=KUBERNETES_TIMEOUT)
             clients.await_writes()
 
 

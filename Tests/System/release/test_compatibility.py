@@ -101,7 +101,7 @@ OPTIONS = {
     "history": "json cluster secrets-dir token-file ca-file",
     "keygen": "",
     "status": "json cluster secrets-dir token-file ca-file",
-    "health": "http live voter json cluster secrets-dir token-file ca-file",
+    "health": "http live json cluster secrets-dir token-file ca-file",
 }
 
 

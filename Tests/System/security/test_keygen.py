@@ -145,18 +145,6 @@ def test_a_node_warns_if_it_has_a_certificate_but_no_https_port(start, secrets_d
     assert "tls.crt is not used, so tokens travel in cleartext" in with_certificate.log()
 
 
-def test_a_voters_health_check_sends_the_token_only_to_the_given_addresses(start, secrets_dir):
-    voter = start("--secrets-dir", secrets_dir, "--voters", "a", name="a", disk=True)
-    other = start("--secrets-dir", secrets_dir, "--voters", "a", "--join", voter.address)
-
-    def check_voter_through(node):
-        return unum(["health", "--voter", "a", node.url, "--token-file", secrets_dir / "tokens"]).stdout
-
-    until(lambda: check_voter_through(voter) == "voting: a holds its seat\n")
-    # The other node knows the voter's address, but the command must not send the token there.
-    until(lambda: "a itself must be asked; add its address" in check_voter_through(other))
-
-
 def test_an_error_hides_a_word_that_looks_like_a_token_unless_it_names_this_host_or_a_file(tmp_path):
     # This word is as long as a token, and has mixed case.
     word = "RotateAllTLSCertificates"

@@ -297,7 +297,6 @@ def test_no_command_sends_the_token_to_another_service_at_a_members_port(network
 
     with other_service_at_http_port(member_host, status, headers) as requests:
         history = run_command("history")
-        run_command("health --voter h2")
         run_command("status")
         run_command("members")
 

@@ -295,7 +295,7 @@ def test_on_a_nodes_host_every_command_needs_only_the_secrets_directory(network,
         return unum(command, wrapper=node.host.nsenter, UNUM_SECRETS_DIR=secrets_directory)
 
     assert run_on(h2, "set 0").stdout == "0\n"
-    for command in "get", "add 0", "lock -- true", "members", "health", "health --voter h2":
+    for command in "get", "add 0", "lock -- true", "members", "health":
         assert run_on(h1, command).returncode == ExitStatus.SUCCESS, command
     until(lambda: run_on(h1, "status").returncode == ExitStatus.SUCCESS)
 

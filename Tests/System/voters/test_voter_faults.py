@@ -16,7 +16,7 @@ import pytest
 
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON, Problem
-from unum_harness.commands import ExitStatus, Outcome, unum
+from unum_harness.commands import ExitStatus, unum
 from unum_harness.tools.strace import FOREVER, slow_syncs, syncs_take
 from unum_harness.waiting import repeating, until
 
@@ -48,15 +48,8 @@ def voter_state_gauge(node, voter, state):
     return node.metrics()[f'unum_voter_state{{voter="{voter}",state="{state}"}}']
 
 
-def voter_health(name, via):
-    """Runs the health check of one voter, through the node `via`."""
-    result = unum(f"health --voter {name} {via.url}")
-    # Leave out stderr, which has a warning once `via` notices that it is cut off.
-    return Outcome(result.returncode, stdout=result.stdout.strip())
-
-
-def not_voting(reason):
-    return Outcome(ExitStatus.FAILURE, stdout=f"not voting: {reason}")
+def status_at(node):
+    return unum(f"status {node.url}")
 
 
 # Disks that lose data
@@ -184,12 +177,9 @@ def test_a_voter_on_an_empty_directory_cannot_take_over_its_seat_while_another_v
     # The new node has the same voter name, but its own, empty directory.
     replacement = cluster.start("replacement", name=replaced)
 
-    # The health check must fail at once, even before the other nodes notice that this is a new process.
-    assert voter_health(replaced, via=follower).status == ExitStatus.FAILURE
     running_nodes = [replacement, cluster[proposer], follower]
     expected_states = {"a": "away", replaced: "no_seat"}
     until(lambda: all(node.inactive_voters() == expected_states for node in running_nodes))
-    assert voter_health(replaced, via=follower) == not_voting(f"{replaced} has no seat")
 
     # When this alarm is raised, the replacement has been claiming the seat for seconds.
     alarms.await_raised(replacement, "no_quorum")
@@ -203,14 +193,14 @@ def test_a_voter_on_an_empty_directory_cannot_take_over_its_seat_while_another_v
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("check", ["readyz", "health"])
+@pytest.mark.parametrize("check", ["readyz", "status"])
 def test_a_rolling_replacement_of_slow_disks_may_proceed_as_soon_as_a_check_passes(cluster, check):
     issued = cluster["a"].add().stamp
 
     def passes_check(node):
         if check == "readyz":
             return node.is_ready()
-        return voter_health(node.name, via=cluster["d"]).status == ExitStatus.SUCCESS
+        return status_at(node).returncode == ExitStatus.SUCCESS
 
     for name in reversed(VOTERS):
         cluster.kill([name], wipe=True)
@@ -248,10 +238,6 @@ def test_a_voter_on_a_copy_of_another_voters_disk_is_told_to_empty_it(cluster, t
 
 
 # The status at a replacement, which tells an operator when to go on to the next voter
-
-
-def status_at(node):
-    return unum(f"status {node.url}")
 
 
 def assert_status_fails_until(node, explanation):
@@ -332,32 +318,6 @@ def test_the_status_fails_at_a_replacement_that_no_quorum_can_admit(cluster, fai
     replacement = cluster.start("replacement", name="c")
 
     assert_status_fails_until(replacement, "a is away, c has no seat")
-
-
-# The health check of a voter
-
-
-def test_the_health_check_says_whether_a_voter_votes_and_why_not(cluster):
-    a, b, c, follower = cluster
-
-    voting = Outcome(ExitStatus.SUCCESS, stdout="voting: b holds its seat")
-    assert voter_health("b", via=b) == voting
-    assert voter_health("b", via=follower) == voting
-    assert unum(f"health --voter b --http 127.0.0.1:{a.port}").returncode == ExitStatus.SUCCESS
-    assert voter_health("d", via=follower) == not_voting("d is not among the voters, which are a, b, c")
-
-    b.kill()
-    c.kill()
-    until(lambda: voter_health("b", via=follower) == not_voting("b is down or unreachable"))
-
-    # The last voter's disk says that it holds its seat, but no majority can confirm that.
-    health = voter_health("a", via=follower)
-    assert health.status == ExitStatus.FAILURE
-    assert "no quorum" in health.stdout
-
-
-def test_the_health_check_of_a_voter_fails_in_a_cluster_without_voters(node):
-    assert voter_health("b", via=node) == not_voting("the cluster has no voters (VOTERS)")
 
 
 # Slow and failed disks

@@ -1,5 +1,4 @@
-// `unum health`: asks the local node's `/readyz` or `/livez`, or runs a `VoterHealthCheck`. The exit status is the
-// result.
+// `unum health`: asks the local node's `/readyz` or `/livez`. The exit status is the result.
 //
 // It is for health checks that run a command, such as Docker's, so the image needs no other HTTP client. A marker file
 // would not do: it would still say "ready" while the server hangs, and the image is read-only.
@@ -14,7 +13,7 @@ import UnumText
 struct HealthCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "health",
-    abstract: "Ask whether the local node, or a voter, is ready.",
+    abstract: "Ask whether the local node is ready.",
     discussion: """
       Prints one line, and the node's alarms if you have read access. The exit status is 0 if the node is ready, even \
       with alarms, and 1 if it is not ready or does not answer. Addresses work as for unum get, but UNUM_ADDR is \
@@ -22,10 +21,6 @@ struct HealthCommand: AsyncParsableCommand {
 
       With --live, the status is 0 if the node answers, ready or not. Use that for a check that can get the node \
       killed, because readiness depends on other nodes.
-
-      With --voter, the status is 0 only if that voter is ready, can vote, and reaches a quorum. Addresses and tokens \
-      then work exactly as for unum get, and the command finds the voter through any node. If you use a token without \
-      TLS, give the voter's own address.
       """)
 
   /// The node's HTTP address. The option is named like the node's own, so that the node and this check can share the
@@ -36,8 +31,6 @@ struct HealthCommand: AsyncParsableCommand {
   var http: String?
   @Flag(help: "Check only that the node runs.")
   var live = false
-  @Option(help: ArgumentHelp("Check that the voter with this name can vote.", valueName: "name"))
-  var voter: String?
   @Flag(help: "Print JSON.") var json = false
   @Argument(
     help: ArgumentHelp("Nodes to ask, in place of the local one.", valueName: "address"),
@@ -66,23 +59,7 @@ struct HealthCommand: AsyncParsableCommand {
       let address = try OptionSources(flags: ["http": http]).localHTTPAddress()
       targets = ["\(address)"]
     }
-    if let voter {
-      guard !live else {
-        throw ConfigurationError(
-          given: "--live", problem: "cannot be used with --voter", remedy: "give only one of them")
-      }
-      try await checkSeat(of: voter, at: targets)
-    } else {
-      try await checkNode(at: targets)
-    }
-  }
-
-  private func checkSeat(of name: String, at targets: [String]) async throws {
-    try await trust.withClient(targets) { client in
-      let failure = try await VoterHealthCheck(name: name, client: client).failure()
-      let detail = failure?.detail ?? "voting: \(UntrustedText.name(name)) holds its seat"
-      try finish(with: Report(passed: failure == nil, detail: detail), failure: failure)
-    }
+    try await checkNode(at: targets)
   }
 
   /// The variables that apply. UNUM_ADDR leads away from the local node, and the secrets beside it are meant for others.
