@@ -38,7 +38,6 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     #expect(agent.name == AgentConfiguration.nodeName(from: Machine.hostName))
     #expect(agent.cluster == "unum")
     #expect(agent.seeds == [])
-    #expect(agent.notify == [])
     #expect(agent.settings.reportInterval == .seconds(5))
     #expect(!agent.settings.startsAlone)
     #expect(defaults.log == LogSettings(level: .info, format: .text))
@@ -51,7 +50,6 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     (setting: "http", value: "10.0.0.1:1", otherValue: "10.0.0.1:2"),
     (setting: "name", value: "a", otherValue: "b"),
     (setting: "cluster", value: "a", otherValue: "b"),
-    (setting: "notify", value: "a", otherValue: "b"),
     (setting: "log-level", value: "trace", otherValue: "error"),
     (setting: "log-format", value: "json", otherValue: "text"),
     (setting: "report-interval", value: "1", otherValue: "2"),
@@ -213,7 +211,6 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
   ])
   func `a list of hosts is trimmed and keeps its order`(text: String, hosts: [String]) throws {
     #expect(try agent(["join": text]).seeds == hosts)
-    #expect(try agent(["notify": text]).notify == hosts)
   }
 
   /// The last two cases exceed the limits of 253 characters in a name and 64 hosts in a list.
@@ -223,32 +220,25 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     ",", " , ,", String(repeating: "a", count: 254), (0...64).map { "h\($0)" }.joined(separator: ","),
   ])
   func `a host that nobody can reach is refused`(text: String) {
-    for setting in ["join", "notify"] {
-      let error = #expect(throws: ConfigurationError.self) {
-        try configuration(environment: [variable(of: setting): text])
-      }
-      #expect(error?.given.hasPrefix("\(variable(of: setting))=") == true)
-    }
+    let error = #expect(throws: ConfigurationError.self) { try configuration(environment: ["CLUSTER_ADDR": text]) }
+
+    #expect(error?.given.hasPrefix("CLUSTER_ADDR=") == true)
   }
 
   /// `--join "$SEEDS"` with a variable that nobody set would start a cluster of one.
   @Test(arguments: ["", " ", "\t"])
   func `an option without a host is a mistake, and a variable without one is not`(text: String) throws {
-    for setting in ["join", "notify"] {
-      let error = #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
-      #expect(error?.remedy.hasSuffix("or the word none") == true)
-      #expect(try describe(environment: [variable(of: setting): text]) == describe())
-    }
+    let error = #expect(throws: ConfigurationError.self) { try configuration(["join": text]) }
+
+    #expect(error?.remedy.hasSuffix("or the word none") == true)
+    #expect(try describe(environment: ["CLUSTER_ADDR": text]) == describe())
   }
 
-  /// `--join none` also makes the node forget the members that its disk remembers.
-  @Test(arguments: [(setting: "join", forgetsMembers: true), (setting: "notify", forgetsMembers: false)])
-  func `the word none overrides the hosts of a variable`(setting: String, forgetsMembers: Bool) throws {
-    let node = try configuration([setting: "none"], environment: [variable(of: setting): "a"]).node
+  @Test func `the word none overrides the seeds of a variable, and the members that the disk remembers`() throws {
+    let node = try configuration(["join": "none"], environment: ["CLUSTER_ADDR": "a"]).node
 
     #expect(node.seeds == [])
-    #expect(node.notifyPeers == [])
-    #expect(node.forgetsMembers == forgetsMembers)
+    #expect(node.forgetsMembers)
   }
 
   @Test func `a size is a whole number from 1 to 10000, and there is none by default`() throws {

@@ -192,13 +192,8 @@ extension TestResponse {
     try await expectNotify(.refused, keys: nil, access: withTokens, headers: [.unumSignature: signature])
   }
 
-  @Test func `an unsigned notify is accepted if the route is open or encryption is optional`() async throws {
-    let key = ClusterKeys.generate()
-    var open = UnumRoutes.Configuration()
-    open.opensNotify = true
-
-    try await expectNotify(.accepted, keys: ClusterKeys(text: key), access: open)
-    try await expectNotify(.accepted, keys: ClusterKeys(text: key, mode: .prefer))
+  @Test func `an unsigned notify is accepted if encryption is optional`() async throws {
+    try await expectNotify(.accepted, keys: ClusterKeys(text: ClusterKeys.generate(), mode: .prefer))
   }
 
   @Test(arguments: [

@@ -9,9 +9,9 @@ import NIOPosix
 import SocketFixtures
 import TestHelpers
 import Testing
-import Unum
 import UnumCore
 
+@testable import Unum
 @testable import UnumHTTP
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct ServerTests {
@@ -144,29 +144,12 @@ import UnumCore
   /// The nodes of `unum local` share the files of one process.
   @Test func `a node keeps only the idle connections that its server's files allow`() async throws {
     let openFiles = 64
-    let kept = Notifier.idleConnectionLimit(openFiles: openFiles)
-    let peers = (0...kept).map { _ in makeServer() }
-    let runningPeers = peers.map { peer in Task { try await peer.run() } }
-    for peer in peers { try await peer.node.waitUntilStarted() }
-    let addresses = try peers.map { try #require($0.address) }
-    let sender = makeServer(openFiles: openFiles) {
-      $0.notifyPeers = addresses.map { "\($0)" }
-      $0.tuning.notifyInterval = .milliseconds(200)
-    }
+    let server = makeServer(openFiles: openFiles)
 
-    try await whileRunning(sender) {
-      try await eventually("each peer has been notified") {
-        let counts = sender.node.metrics.filter { $0.name == "unum_notifies_sent_total" }.flatMap(\.samples)
-        return counts.contains { $0.value >= Double(2 * peers.count) }
-      }
-
-      try await eventually("one connection is closed") {
-        let connected = peers.filter { $0.routes.counts.connections.withLockedValue { $0?.open } == 1 }
-        return connected.count == kept
-      }
+    try await whileRunning(server) {
+      let notifier = try #require(server.node.agent?.workers?.notifier)
+      #expect(notifier.maximumIdleConnections == Notifier.idleConnectionLimit(openFiles: openFiles))
     }
-    for running in runningPeers { running.cancel() }
-    for running in runningPeers { try await running.value }
   }
 
   @Test func `a notifier closes an idle connection before the server does`() {

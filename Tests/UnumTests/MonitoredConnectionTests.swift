@@ -21,7 +21,7 @@ import UnumSystem
   private func makeNotifier() -> Notifier {
     let times = NotifyTimeouts.longerThanAnyTest(idle: .zero)
     let loop = Loopback.group.next()
-    return Notifier(peers: [], name: "n1", cluster: "unum", loop: loop, openFiles: 1024, times: times) {
+    return Notifier(name: "n1", cluster: "unum", loop: loop, openFiles: 1024, times: times) {
       events.add($0)
     }
   }
@@ -32,7 +32,7 @@ import UnumSystem
     notifier.keepConnections(to: [member])
 
     for round in 1...3 {
-      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: NotifyTarget(member, http: server.address))
       try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
     #expect(server.requests.all.map(\.connection) == [1, 1, 1])
@@ -51,7 +51,7 @@ import UnumSystem
     notifier.keepConnections(to: [member])
 
     for round in 1...2 {
-      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: NotifyTarget(member, http: server.address))
       try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
 
@@ -66,13 +66,13 @@ import UnumSystem
     let server = try await RawHTTPServer()
     let notifier = makeNotifier()
     notifier.keepConnections(to: [member])
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
     try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
 
     notifier.keepConnections(to: [])
     try await eventually("the connection is closed") { server.closedConnections.all == [1] }
 
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
     try await eventually("the connection is closed") { server.closedConnections.all == [1, 2] }
 
     try await eventually("both are reported") { events.all.count == 2 }
@@ -86,13 +86,13 @@ import UnumSystem
     let server = try await RawHTTPServer()
     let notifier = makeNotifier()
     notifier.keepConnections(to: [member])
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
     try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
 
     server.hold()
     // From now on, only the wait for a response times out.
     notifier.use(.longerThanAnyTest(response: .milliseconds(1)))
-    notifier.post(Stamp(generation: 1, value: 1), to: .member(member, http: server.address))
+    notifier.post(Stamp(generation: 1, value: 1), to: NotifyTarget(member, http: server.address))
 
     try await eventually("the notify and its retry time out") { notifier.count(of: .failed) == 1 }
     #expect(events.all == [.notifyDelivered(member)])

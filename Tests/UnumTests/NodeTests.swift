@@ -275,7 +275,6 @@ import UnumCore
       (.bind, { $0.bind = "localhost" }),
       (.advertise, { $0.advertise = "0.0.0.0" }),
       (.seeds, { $0.seeds = ["a b"] }),
-      (.notifyPeers, { $0.notifyPeers = ["a:0"] }),
       (.name, { $0.name = "" }),
       (.cluster, { $0.cluster = "a\nb" }),
       (.size, { $0.size = 0 }),

@@ -1,8 +1,6 @@
 // How the notifier posts stamps over HTTP, and how it treats each kind of response.
 //
-// A notify is `POST /notify/value/generation`. It goes to a member of the cluster, or to a peer: an extra server from
-// the configuration, given by its index. Only notifies to members cause events. `RawHTTPServer` numbers its connections
-// from 1.
+// A notify is `POST /notify/value/generation`. `RawHTTPServer` numbers its connections from 1.
 
 import NIOCore
 import NIOHTTP1
@@ -21,11 +19,11 @@ import UnumSystem
 
   /// A notifier that never times out, unless the test sets a timeout.
   private func makeNotifier(
-    peers: [String] = [], name: String = "n1", responseTimeout: TimeAmount = .longerThanAnyTest,
+    name: String = "n1", responseTimeout: TimeAmount = .longerThanAnyTest,
     loop: any EventLoop = Loopback.group.next(), openFiles: Int = 1024
   ) -> Notifier {
     let times = NotifyTimeouts.longerThanAnyTest(response: responseTimeout)
-    return Notifier(peers: peers, name: name, cluster: "our own", loop: loop, openFiles: openFiles, times: times) {
+    return Notifier(name: name, cluster: "our own", loop: loop, openFiles: openFiles, times: times) {
       events.add($0)
     }
   }
@@ -34,7 +32,7 @@ import UnumSystem
     let server = try await RawHTTPServer()
     let notifier = makeNotifier(name: "a b/ü&")
 
-    notifier.post(Stamp(generation: 3, value: -7), to: .member(member, http: server.address))
+    notifier.post(Stamp(generation: 3, value: -7), to: NotifyTarget(member, http: server.address))
 
     try await eventually("the notify is delivered") { events.all == [.notifyDelivered(member)] }
     #expect(
@@ -69,7 +67,7 @@ import UnumSystem
       response: "HTTP/1.1 \(statusAndFields)\r\nUnum-Address: \(receiver)\r\nContent-Length: 0\r\n\r\n")
     let notifier = makeNotifier()
 
-    notifier.post(.initial, to: .member(member, http: server.address, asksForAddress: true))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address, asksForAddress: true))
 
     try await eventually("the response is reported") { !events.all.isEmpty }
     #expect(events.all == [.notifyDelivered(member, receiver: receiver)])
@@ -82,7 +80,7 @@ import UnumSystem
     let server = try await RawHTTPServer(response: response)
     let notifier = makeNotifier()
     for round: UInt64 in 1...2 {
-      notifier.post(Stamp(generation: round, value: 1), to: .member(member, http: server.address))
+      notifier.post(Stamp(generation: round, value: 1), to: NotifyTarget(member, http: server.address))
       try await eventually("the response arrives") { notifier.count(of: outcome) == round }
     }
     await notifier.close()
@@ -95,7 +93,7 @@ import UnumSystem
     let server = try await RawHTTPServer(host: "::1")
     let notifier = makeNotifier()
 
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
 
     try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
     #expect(server.requests.all[0].text.contains("\r\nHost: [::1]:\(server.address.port)\r\n"))
@@ -109,7 +107,7 @@ import UnumSystem
     let notifier = makeNotifier()
 
     for round in 1...3 {
-      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: NotifyTarget(member, http: server.address))
       try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
 
@@ -125,7 +123,7 @@ import UnumSystem
     let notifier = makeNotifier()
 
     for round in 1...2 {
-      notifier.post(Stamp(generation: UInt64(round), value: 1), to: .member(member, http: server.address))
+      notifier.post(Stamp(generation: UInt64(round), value: 1), to: NotifyTarget(member, http: server.address))
       try await eventually("the notify is delivered") { notifier.count(of: .delivered) == UInt64(round) }
     }
 
@@ -148,7 +146,7 @@ import UnumSystem
     // One task queues all three calls, so only the first attempt has the short timeout.
     loop.execute { [member] in
       notifier.use(.longerThanAnyTest(response: .milliseconds(1)))
-      notifier.post(.initial, to: .member(member, http: server.address))
+      notifier.post(.initial, to: NotifyTarget(member, http: server.address))
       notifier.use(.longerThanAnyTest())
     }
     try await eventually("the silent connection is closed") { server.closedConnections.all == [1] }
@@ -184,22 +182,12 @@ import UnumSystem
 
   /// Six connections are more than the four that any node keeps, and take a limit of only 192 files.
   @Test func `a node keeps as many idle connections as its process can afford`() async throws {
-    var peers: [RawHTTPServer] = []
-    for _ in 1...6 { peers.append(try await RawHTTPServer()) }
+    let one = try await TestNode.start()
 
-    let sender = try await TestNode.start {
-      $0.notifyPeers = peers.map { "\($0.address)" }
-      $0.tuning.notifyInterval = .milliseconds(200)
-    }
+    let notifier = try #require(one.node.agent?.workers?.notifier)
 
-    try await eventually("each peer got its last three notifies on one connection") {
-      peers.allSatisfy { peer in
-        let connections = peer.requests.all.suffix(3).map(\.connection)
-        return connections.count == 3 && Set(connections).count == 1
-      }
-    }
-    try await sender.stop()
-    for peer in peers { try await peer.close() }
+    #expect(notifier.maximumIdleConnections >= 6)
+    try await one.stop()
   }
 
   @Test func `a member is monitored even if the idle connections are at their limit`() async throws {
@@ -224,7 +212,7 @@ import UnumSystem
   private func notifyInTurn(_ members: [Address], at server: RawHTTPServer, with notifier: Notifier) async throws {
     for member in members {
       let deliveredBefore = notifier.count(of: .delivered)
-      notifier.post(.initial, to: .member(member, http: server.address))
+      notifier.post(.initial, to: NotifyTarget(member, http: server.address))
       try await eventually("the notify is delivered") { notifier.count(of: .delivered) > deliveredBefore }
     }
   }
@@ -236,7 +224,7 @@ import UnumSystem
     try await server.close()
     let notifier = makeNotifier()
 
-    notifier.post(.initial, to: .member(member, http: closedPort))
+    notifier.post(.initial, to: NotifyTarget(member, http: closedPort))
 
     try await eventually("the notify is refused") { notifier.count(of: .refused) == 1 }
     #expect(events.all.isEmpty)
@@ -249,7 +237,7 @@ import UnumSystem
     let notifier = makeNotifier(loop: loop)
 
     for generation in [1, 3, 2] as [UInt64] {
-      notifier.post(Stamp(generation: generation, value: 0), to: .member(member, http: server.address))
+      notifier.post(Stamp(generation: generation, value: 0), to: NotifyTarget(member, http: server.address))
     }
     // Wait until the loop has run all three posts. It reads before it runs tasks, so a response could overtake them.
     try await loop.submit {}.get()
@@ -267,7 +255,7 @@ import UnumSystem
     let notifier = makeNotifier(responseTimeout: .milliseconds(50))
     if isEncrypted { notifier.use(NotifyKeys(try EncryptionFixtures.ring(1), cluster: "our own")) }
 
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
 
     try await eventually("the notify times out") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty, "a timeout does not show whether the member is alive")
@@ -280,7 +268,7 @@ import UnumSystem
     let server = try await RawHTTPServer(response: "HTTP/1.1 400 Bad Request\r\nContent-Length: 2\r\n\r\nno")
     let notifier = makeNotifier()
 
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
 
     try await eventually("the notify is counted") { notifier.count(of: .rejected) == 1 }
     #expect(events.all.isEmpty)
@@ -297,7 +285,7 @@ import UnumSystem
     let server = try await RawHTTPServer(response: response)
     let notifier = makeNotifier()
 
-    notifier.post(.initial, to: .member(member, http: server.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: server.address))
 
     try await eventually("the notify is counted") { notifier.count(of: .failed) == 1 }
     #expect(events.all.isEmpty)
@@ -305,49 +293,14 @@ import UnumSystem
     try await server.close()
   }
 
-  @Test func `a peer is found by its name, an unknown index fails, and neither causes an event`() async throws {
-    let server = try await RawHTTPServer(host: "127.0.0.1")
-    let notifier = makeNotifier(peers: ["localhost:\(server.address.port)"])
-
-    notifier.post(Stamp(generation: 1, value: 2), to: .peer(0))
-    let unknownPeerIndex = 9
-    notifier.post(Stamp(generation: 1, value: 2), to: .peer(unknownPeerIndex))
-
-    try await eventually("one notify is delivered and one fails") {
-      notifier.count(of: .delivered) == 1 && notifier.count(of: .failed) == 1
-    }
-    #expect(server.requests.all[0].text.hasPrefix("POST /notify/2/1?notifier=n1&cluster=our%20own HTTP/1.1\r\n"))
-    #expect(events.all.isEmpty)
-    await notifier.close()
-    try await server.close()
-  }
-
-  @Test(.needsRandomHost)
-  func `a peer is asked at its next address if nobody listens at the first`() async throws {
-    let gone = try await RawHTTPServer(response: nil)
-    try await gone.close()
-    let server = try await RawHTTPServer()
-    let loop = Loopback.group.next()
-
-    let posting = NotifyConnection.open([gone.address, server.address], on: loop, times: .longerThanAnyTest())
-      .flatMap { connection in
-        connection.post("/notify/2/1", within: .longerThanAnyTest).always { _ in connection.close() }
-      }
-    let response = try await posting.get()
-
-    #expect(response.status.code == 200)
-    try await server.close()
-  }
-
-  @Test func `notifies in flight to members are limited, and peers do not count towards the limit`() async throws {
+  @Test func `notifies in flight are limited`() async throws {
     let silent = try await RawHTTPServer(response: nil)
     // The notifier's limit of notifies in flight. The server never responds, so all stay in flight.
     let limit = 64
-    let notifier = makeNotifier(peers: Array(repeating: "\(silent.address)", count: limit))
+    let notifier = makeNotifier()
 
-    for index in 0..<limit { notifier.post(.initial, to: .peer(index)) }
     for other in otherMembers(count: limit + 1) {
-      notifier.post(.initial, to: .member(other, http: silent.address))
+      notifier.post(.initial, to: NotifyTarget(other, http: silent.address))
     }
 
     try await eventually("a notify is dropped") { notifier.count(of: .dropped) > 0 }
@@ -360,10 +313,10 @@ import UnumSystem
     let old = try await RawHTTPServer()
     let new = try await RawHTTPServer()
     let notifier = makeNotifier()
-    notifier.post(.initial, to: .member(member, http: old.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: old.address))
     try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 1 }
 
-    notifier.post(.initial, to: .member(member, http: new.address))
+    notifier.post(.initial, to: NotifyTarget(member, http: new.address))
 
     try await eventually("the notify is delivered") { notifier.count(of: .delivered) == 2 }
     #expect(new.requests.all.count == 1)
@@ -378,8 +331,8 @@ import UnumSystem
     let loop = Loopback.group.next()
     let notifier = makeNotifier(loop: loop)
 
-    notifier.post(Stamp(generation: 1, value: 0), to: .member(member, http: old.address))
-    notifier.post(Stamp(generation: 2, value: 0), to: .member(member, http: new.address))
+    notifier.post(Stamp(generation: 1, value: 0), to: NotifyTarget(member, http: old.address))
+    notifier.post(Stamp(generation: 2, value: 0), to: NotifyTarget(member, http: new.address))
     // Wait until the loop has run both posts. It reads before it runs tasks, so a response could overtake them.
     try await loop.submit {}.get()
     try await eventually("the old port is asked") { old.requests.all.count == 1 }

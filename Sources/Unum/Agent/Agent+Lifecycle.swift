@@ -90,8 +90,7 @@ extension Agent {
       version: SoftwareVersion(text: Release.version))
     logStart(of: identity, advertised, http: http, allowsAnonymousWrites: allowsAnonymousWrites)
     let notifier = Notifier(
-      peers: configuration.notify, name: identity.name, cluster: configuration.cluster, loop: loop, threads: threads,
-      openFiles: openFiles, notifyKeys: notifyKeys
+      name: identity.name, cluster: configuration.cluster, loop: loop, openFiles: openFiles, notifyKeys: notifyKeys
     ) { [weak self] event in self?.handle(event) }
     let resolver = NameResolver(
       seeds: configuration.seeds, loop: loop, threads: threads, bound: datagramAddress

@@ -20,11 +20,10 @@ package struct AgentConfiguration: Sendable {
 
   package var cluster: String { settings.cluster }
   package var seeds: [String] { settings.seeds }
-  package var notify: [String] { settings.notifyPeers }
   var isVoter: Bool { settings.voters?.seat(of: name) != nil }
 
-  /// The limit for seeds, and for peers to notify. The address book must hold all seeds.
-  private static let maximumHosts = Settings().addressBookSize
+  /// The address book must hold all seeds.
+  private static let maximumSeeds = Settings().addressBookSize
   /// The largest `size`: the largest cluster that has been simulated.
   private static let maximumSize = 10_000
   /// One day.
@@ -47,9 +46,7 @@ package struct AgentConfiguration: Sendable {
     escapedName = UntrustedText.name(name)
     settings = given.tuning
     settings.cluster = try AgentConfiguration.validatedName(given.cluster, .cluster)
-    settings.seeds = try AgentConfiguration.validatedHosts(given.seeds, .seeds, defaultPort: DefaultPort.gossip)
-    settings.notifyPeers = try AgentConfiguration.validatedHosts(
-      given.notifyPeers, .notifyPeers, defaultPort: DefaultPort.http)
+    settings.seeds = try AgentConfiguration.validatedSeeds(given.seeds)
     settings.startsAlone = given.startsAlone
     settings.reportInterval = min(max(given.reportInterval, .zero), AgentConfiguration.maximumReportInterval)
     settings.size = given.size
@@ -143,24 +140,21 @@ package struct AgentConfiguration: Sendable {
   }
 
   /// Validates the hosts, and returns them in order without duplicates.
-  private static func validatedHosts(_ list: [String], _ setting: ConfigurationKey, defaultPort: UInt16)
-    throws(StartError)
-    -> [String]
-  {
+  private static func validatedSeeds(_ list: [String]) throws(StartError) -> [String] {
     var hosts: [String] = []
     for host in list where !hosts.contains(host) {
-      guard HostPort.isPlausible(host, defaultPort: defaultPort) else {
+      guard HostPort.isPlausible(host, defaultPort: DefaultPort.gossip) else {
         if let port = HostPort.impossiblePort(host) {
-          throw .wrong(setting, "invalid port \(port)", "give one from 1 to 65535")
+          throw .wrong(.seeds, "invalid port \(port)", "give one from 1 to 65535")
         }
         throw .wrong(
-          setting, "'\(host)' is not a valid peer address",
-          "give host, host:port or [ipv6]:port, such as node1:\(defaultPort)")
+          .seeds, "'\(host)' is not a valid peer address",
+          "give host, host:port or [ipv6]:port, such as node1:\(DefaultPort.gossip)")
       }
       hosts.append(host)
     }
-    guard hosts.count <= maximumHosts else {
-      throw .wrong(setting, "too many hosts (\(hosts.count))", "give at most \(maximumHosts)")
+    guard hosts.count <= maximumSeeds else {
+      throw .wrong(.seeds, "too many hosts (\(hosts.count))", "give at most \(maximumSeeds)")
     }
     return hosts
   }

@@ -3,7 +3,7 @@
 /// name of the property.
 @nonexhaustive public enum ConfigurationKey: String, Sendable {
   /// The node's UDP address, the address that members are told, and the other nodes that it contacts.
-  case bind, advertise, seeds, notifyPeers
+  case bind, advertise, seeds
   /// The node's name, and what all nodes of a cluster share.
   case name, cluster, size, voters, initialValue, initialGeneration, initialTimer
   /// Where the value is stored, whether the members stored there are ignored, and whether the node may start without a
@@ -14,5 +14,5 @@
   /// The addresses of the HTTP server, without and with TLS.
   case address, secureAddress
   /// Who may use the routes.
-  case tokens, opensNotify, allowedHosts
+  case tokens, allowedHosts
 }

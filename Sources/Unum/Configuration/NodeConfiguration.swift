@@ -45,8 +45,6 @@ public struct NodeConfiguration: Sendable {
   public var forgetsMembers = false
   /// The keys that encrypt datagrams. Without any, whoever reaches the UDP port can join and write.
   public var keys: ClusterKeys?
-  /// More peers to post `/notify` to, 64 at most: `host` or `host:port`, where the port is 8080 (HTTP) unless given.
-  public var notifyPeers: [String] = []
   /// Whether to become ready without meeting a majority, and despite a seed with another protocol version or key, or
   /// a refusal of the node's address that is no longer repeated.
   public var startsAlone = false

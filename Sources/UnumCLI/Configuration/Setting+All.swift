@@ -41,7 +41,7 @@ extension Setting {
 
   // MARK: Cluster
 
-  static let cluster = [nodeName, clusterName, size, voters, initial, notify, data, alone]
+  static let cluster = [nodeName, clusterName, size, voters, initial, data, alone]
 
   static let nodeName = Setting(
     "name", .text("name"), variable: "NODE_NAME", default: "host name",
@@ -74,11 +74,6 @@ extension Setting {
     configuration.node.initialTimer = stamp.timer
   }
 
-  static let notify = Setting(
-    "notify", .list("host[:port],…"), variable: "NOTIFY_ADDR", default: "none",
-    help: "More hosts to send the value to, by HTTP /notify (port \(DefaultPort.http))."
-  ) { configuration, given in configuration.node.notifyPeers = try given.hosts() }
-
   static let data = Setting(
     "data", .directory, variable: "DATA_DIR", default: "none",
     help: "Keep the value in this directory, so that it survives power cuts."
@@ -91,7 +86,7 @@ extension Setting {
 
   // MARK: Security
 
-  static let security = [secretsDirectory, allowedHost, allowedOrigin, tokenFile, openNotify, keyFile]
+  static let security = [secretsDirectory, allowedHost, allowedOrigin, tokenFile, keyFile]
 
   static let secretsDirectory = Setting(
     "secrets-dir", .directory, variable: "SECRETS_DIR", default: "none", mayBeSecret: true,
@@ -117,11 +112,6 @@ extension Setting {
     "token-file", .file, variable: "TOKEN_FILE", default: "none", mayBeSecret: true,
     help: "Client tokens: a scope, a token and an optional name on each line."
   ) { configuration, given in configuration.secrets.tokens = try given.file(of: .tokens) }
-
-  static let openNotify = Setting(
-    "open-notify", .flag, variable: "OPEN_NOTIFY", default: "no",
-    help: "Accept /notify from anyone, even if there are tokens or keys."
-  ) { configuration, given in configuration.server.routes.opensNotify = try given.isYes() }
 
   static let keyFile = Setting(
     "key-file", .file, variable: "KEY_FILE", default: "none", mayBeSecret: true,

@@ -84,12 +84,10 @@ struct Setting: Sendable {
   static func of(_ setting: ConfigurationKey) -> Setting {
     switch setting {
     case .seeds, .forgetsMembers: .join
-    case .notifyPeers: .notify
     case .dataDirectory: .data
     case .startsAlone: .alone
     case .keys: .keyFile
     case .tokens: .tokenFile
-    case .opensNotify: .openNotify
     case .allowedHosts: .allowedHost
     case .initialValue, .initialGeneration, .initialTimer: .initial
     case .address: .http

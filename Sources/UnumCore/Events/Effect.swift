@@ -1,13 +1,20 @@
 // A node's output: everything that it wants done, named in the imperative. Datagrams come last in each event's effects,
 // except that a voter may send a proposal before it responds to its clients (`Outbox.orderAgreedResults`).
 
-/// The receiver of a `/notify/<value>/<generation>`.
-package enum NotifyTarget: Equatable, Sendable {
-  /// A member: its UDP address, which identifies it in `Event.notifyDelivered`, and the address to post to.
-  /// With `asksForAddress`, the post asks whoever receives it for its own UDP address.
-  case member(Address, http: Address, asksForAddress: Bool = false)
-  /// The peer with this index in the list of extra peers (`--notify`).
-  case peer(Int)
+/// The member that gets a `/notify/<value>/<generation>`.
+package struct NotifyTarget: Equatable, Sendable {
+  /// The member's UDP address, which identifies it in `Event.notifyDelivered`.
+  package let member: Address
+  /// The address to post to.
+  package let http: Address
+  /// Whether the post asks whoever receives it for its own UDP address.
+  package let asksForAddress: Bool
+
+  package init(_ member: Address, http: Address, asksForAddress: Bool = false) {
+    self.member = member
+    self.http = http
+    self.asksForAddress = asksForAddress
+  }
 }
 
 /// An action that the node's owner must carry out.

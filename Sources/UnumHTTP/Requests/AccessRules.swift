@@ -19,23 +19,18 @@ extension AccessScope {
 /// The tokens of one node, and what clients may do without one.
 struct AccessRules: Equatable, Sendable {
   private let tokens: [AccessToken]
-  private let opensNotify: Bool
   private let anonymousRights: AccessRights
 
-  /// Without `tokens` everything is open. `opensNotify` lets anybody post a stamp, as nodes without tokens do.
-  init(tokens: AccessTokens?, opensNotify: Bool) {
+  /// Without `tokens` everything is open.
+  init(tokens: AccessTokens?) {
     self.tokens = tokens?.all ?? []
-    self.opensNotify = opensNotify
     guard let tokens else {
       anonymousRights = .all
       return
     }
-    var rights: AccessRights = []
     // An operator who hands out read tokens wants to keep other readers out.
     let hasReadTokens = tokens.all.contains { $0.scope == .read }
-    if !hasReadTokens { rights.insert(.read) }
-    if opensNotify { rights.insert(.notify) }
-    anonymousRights = rights
+    anonymousRights = hasReadTokens ? [] : .read
   }
 
   var rightsWithoutToken: AccessRights { rights([]) }
@@ -44,7 +39,7 @@ struct AccessRules: Equatable, Sendable {
   /// token, even if writes need none.
   func rights(_ authorization: [String] = [], requiresSignedNotifies: Bool = false) -> AccessRights {
     var rights = anonymousRights
-    if requiresSignedNotifies, !opensNotify { rights.remove(.notify) }
+    if requiresSignedNotifies { rights.remove(.notify) }
     return rights.union(rightsOfToken(in: authorization))
   }
 
@@ -80,7 +75,7 @@ struct AccessRules: Equatable, Sendable {
     var problem = RouteError(reason, "this needs a token with the scope \(scope)", remedy: example)
     if needed == .notify, hasKeys {
       let cause = "/notify needs a member's signature, or a token with the scope \(scope)"
-      problem = RouteError(reason, cause, remedy: "Use /set", about: [.opensNotify])
+      problem = RouteError(reason, cause, remedy: "Use /set")
     }
     var challenge = "Bearer realm=\"unum\""
     if isTokenKnown {

@@ -16,8 +16,6 @@ public final class UnumRoutes: Sendable {
   public struct Configuration: Sendable {
     /// The tokens that clients need. Without any, whoever reaches the routes may write.
     public var tokens: AccessTokens?
-    /// Whether anybody may post a notify, even if there are tokens or keys. Anybody can then replace the value.
-    public var opensNotify = false
     /// Host names that browsers may use, besides IP addresses, `localhost`, the node's name and that of its machine.
     public var allowedHosts: [String] = []
     /// Sites whose pages may read flags, `/get` and `/watch`, but never write, as in `https://shop.example.com:8443`.
@@ -79,7 +77,7 @@ public final class UnumRoutes: Sendable {
     browsers = BrowserRules(
       names: [node.configuration.name ?? "", Machine.hostName] + configuration.allowedHosts,
       origins: configuration.allowedOrigins)
-    access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens, opensNotify: configuration.opensNotify))
+    access = NIOLockedValueBox(AccessRules(tokens: configuration.tokens))
     prepared = PreparedResponses(cluster: node.configuration.cluster)
     node.addAlarmSource { [weak watchers] name in watchers?.failingAlarm(of: name) }
     node.addAlarmSource { [weak watchers] name in watchers?.missingAlarm(of: name) }
@@ -93,7 +91,7 @@ public final class UnumRoutes: Sendable {
 
   /// Switches to these tokens at once, even on open connections. Clients that wait for a change have to ask again.
   public func replaceTokens(with tokens: AccessTokens?) {
-    let new = AccessRules(tokens: tokens, opensNotify: configuration.opensNotify)
+    let new = AccessRules(tokens: tokens)
     let old = access.withLockedValue { rules in exchange(&rules, with: new) }
     guard new != old else { return }
     watchers.cancelAll()

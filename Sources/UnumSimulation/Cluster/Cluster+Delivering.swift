@@ -7,10 +7,8 @@ extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
     case .send(let bytes, let destination): send(bytes, from: host, to: destination)
-    case .notify(.member(let member, let http, let asksForAddress), let stamp, let lineage):
-      post(stamp, lineage, from: host, to: http, of: member, asksForAddress: asksForAddress)
-    // HTTP peers outside the cluster are not simulated.
-    case .notify(.peer, _, _): break
+    case .notify(let target, let stamp, let lineage):
+      post(stamp, lineage, from: host, to: target.http, of: target.member, asksForAddress: target.asksForAddress)
     case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)

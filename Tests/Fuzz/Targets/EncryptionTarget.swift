@@ -85,7 +85,7 @@ enum EncryptionTarget {
     let writeToken = String(repeating: "t", count: AccessToken.minimumLength)
     let readToken = "r" + writeToken
     let tokenFile = ["write \(writeToken)", "read \(readToken)"].joined(separator: "\n")
-    let rules = AccessRules(tokens: try? AccessTokens(text: tokenFile), opensNotify: false)
+    let rules = AccessRules(tokens: try? AccessTokens(text: tokenFile))
     let text = String(decoding: bytes, as: UTF8.self)
     for field in [text, "Bearer " + text] {
       let words = field.split(separator: " ")

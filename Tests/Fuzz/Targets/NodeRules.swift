@@ -104,9 +104,9 @@ struct NodeRules {
     case .left:
       try expect(isAskedToLeave, "left without being asked")
       isAskedToLeave = false
-    case .notify(.member(let address, let http, _), _, _):
-      try expect(address.isValidDestination, "a notify to \(address)")
-      try expect(http.hasSameIP(as: address), "a notify for \(address) goes to \(http)")
+    case .notify(let target, _, _):
+      try expect(target.member.isValidDestination, "a notify to \(target.member)")
+      try expect(target.http.hasSameIP(as: target.member), "a notify for \(target.member) goes to \(target.http)")
     case .dial(let address, let http):
       try expect(http.hasSameIP(as: address), "a connection for \(address) goes to \(http)")
     case .publishStatus(let round):
@@ -116,7 +116,7 @@ struct NodeRules {
     case .publishMembers, .confirmFresh: break
     case .keepConnections(let members):
       try expect(members.count <= node.settings.monitoredMembers, "monitors \(members.count) members")
-    case .notify(.peer, _, _), .resolve, .publishState, .report, .store: break
+    case .resolve, .publishState, .report, .store: break
     case .storeVotes: throw BrokenRule("a node without voters stores votes")
     }
   }

@@ -30,7 +30,6 @@ struct NodeHistory {
     var settings = Settings()
     let seedCount = Int(bits.field(0...1))
     settings.seeds = Array(["a", "b", "c"].prefix(seedCount))
-    settings.notifyPeers = bits.isSet(2) ? ["peer"] : []
     if bits.isSet(3) { settings.maximumMembers = 4 }
     if bits.isSet(4) { settings.size = 3 }
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)

@@ -83,7 +83,7 @@ enum OptionsTarget {
       try expect(advertise.with(port: 1).isValidDestination, "\(advertise) is advertised")
       try checkRoundTrip(of: advertise)
     }
-    for host in agent.seeds + agent.notify {
+    for host in agent.seeds {
       guard let parsed = HostPort(host, defaultPort: 1) else { throw BrokenRule("\(host) passed as a host") }
       try expect(parsed.port != 0, "\(host) has port 0")
       if let address = Address(ip: parsed.host, port: parsed.port) {

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from unum_harness.cluster import is_formed
 from unum_harness.commands import ExitStatus, assert_fails, bash_wrapper, require_tool, unum, write_secret
 from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
 from unum_harness.waiting import until
@@ -62,7 +63,7 @@ def test_an_invalid_value_is_a_usage_error(arguments):
         ("watch --bit 1 --bit 2", GIVEN_TWICE),
         ("health --http=:1 --http=:2", GIVEN_TWICE),
         ("--join none --join a", "'none' cannot be used with hosts"),
-        ("--notify=a,None", "'none' cannot be used with hosts"),
+        ("--join=a,None", "'none' cannot be used with hosts"),
         ("--join a --join ''", "names no host"),
         ("--allowed-host a:1 --allowed-host b", "is not a plain host name"),
         ("set 5 --wait all --timeout 1h", "not a time from 0 to 5m; "),
@@ -182,16 +183,12 @@ def test_a_local_clusters_port_in_use_is_reported_with_its_option(node):
 
 
 def test_repeated_list_options_accumulate(start):
-    seed = start(without_size=True)
-    notified = [start(), start()]
-    notify_options = [f"--notify=127.0.0.1:{target.port}" for target in notified]
-    # If only the last of each option counted, the node would miss its real seed and one of its targets.
-    node = start("--join", seed.address, "--join=127.0.0.1:1", *notify_options)
+    seeds = [start(without_size=True), start(without_size=True)]
 
-    until(lambda: seed.write(5))
+    # The seeds do not know each other, so the node meets only those that it was given.
+    node = start("--join", seeds[0].address, f"--join={seeds[1].address}", "--join=127.0.0.1:1")
 
-    receivers = [node, *notified]
-    until(lambda: all(receiver.etag() == "1.5" for receiver in receivers))  # Generation 1, value 5.
+    until(lambda: is_formed([node, *seeds]))
 
 
 @pytest.mark.parametrize(

@@ -120,16 +120,19 @@ def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_sends_it_
         until(lambda: node.write(10))
 
 
-def test_a_notify_is_accepted_only_by_nodes_with_the_same_cluster_name(start):
+def test_a_notify_is_accepted_only_by_nodes_with_the_same_cluster_name(network):
     cluster_name = "prod & ü+1"  # It must be escaped in a URL.
-    same_cluster = start("--cluster", cluster_name)
-    other_cluster = start("--cluster", "staging")
-    targets = f"127.0.0.1:{same_cluster.port},127.0.0.1:{other_cluster.port}"
-    sender = start("--cluster", cluster_name, "--notify", targets)
+    sender, member = network.cluster(2, "--cluster", cluster_name)
+    # Only notifies reach the member's host.
+    member.host.drop("iif eth0 meta l4proto udp")
 
     sender.ask("GET /notify/777/1")
+    until(lambda: member.etag() == "1.777")
 
-    until(lambda: same_cluster.etag() == "1.777")
+    # A node of another cluster takes over the member's address.
+    member.kill()
+    other_cluster = member.host.start("--cluster", "staging")
+
     refusal_counter = re.compile(r'route="notify",\w+="409"')
     until(lambda: refusal_counter.search(other_cluster.ask("GET /metrics").text))
     assert other_cluster.stamp() == INITIAL_STAMP

@@ -83,12 +83,12 @@ ROUTES = {
 }
 VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUSTER_ADDR CLUSTER_NAME CLUSTER_SIZE
     CONNECTIONS_PER_CLIENT DATA_DIR DRAIN_SECONDS EXPECT_WATCH HTTPS_ADDR HTTP_ADDR INITIAL_VALUE KEY_FILE LOG_FORMAT
-    LOG_LEVEL NODE_NAME NOTIFY_ADDR OPEN_NOTIFY REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE
-    UNUM_ADDR UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR
-    UNUM_TOKEN_FILE UNUM_VALUE VOTERS WATCHERS""".split()
+    LOG_LEVEL NODE_NAME REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE UNUM_ADDR UNUM_CA_FILE
+    UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR UNUM_TOKEN_FILE UNUM_VALUE VOTERS
+    WATCHERS""".split()
 OPTIONS = {
-    "serve": """advertise join bind http name cluster size voters initial notify data alone secrets-dir
-        allowed-host allowed-origin token-file open-notify key-file https tls-cert-file tls-key-file
+    "serve": """advertise join bind http name cluster size voters initial data alone secrets-dir
+        allowed-host allowed-origin token-file key-file https tls-cert-file tls-key-file
         connections-per-client watchers expect-watch drain
         log-level log-format report-interval""",
     "local": "nodes voters http log-level log-format",

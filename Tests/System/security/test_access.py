@@ -98,14 +98,13 @@ def test_no_spelling_of_a_path_bypasses_the_tokens(protected, path):
     assert protected.stamp(READER) == before
 
 
-@pytest.mark.parametrize("options, notify_status", [([], 401), (["--open-notify"], 200)])
-def test_reads_are_public_if_there_is_no_read_token(start, options, notify_status):
-    node = start(*options, tokens=tokens_for("write"))
+def test_reads_are_public_if_there_is_no_read_token(start):
+    node = start(tokens=tokens_for("write"))
 
     assert statuses(node, READS) == {200}
     assert statuses(node, SETS) == {401}
     assert node.ask("GET /history").status == 401
-    assert statuses(node, NOTIFIES) == {notify_status}
+    assert statuses(node, NOTIFIES) == {401}
 
 
 def test_a_node_without_tokens_ignores_the_authorization_header(node):
@@ -173,21 +172,6 @@ def test_a_browser_without_a_token_gets_the_page_but_none_of_its_data(protected)
     assert page.status == 200
     assert "918273" not in page.text
     assert protected.address not in page.text
-
-
-def test_an_open_notify_reveals_the_voters_value_only_to_a_reader(start):
-    node = start("--voters", "a", "--open-notify", name="a", disk=True, tokens=tokens_for("read", "write"))
-    node.await_writable(WRITER)
-
-    # The value is 42. Without a token, a guess below it and a guess above it must get the same response.
-    with_token = node.ask("POST /notify/43/1", ACCEPT_JSON, READER)
-    guess_too_low = node.ask("POST /notify/41/1", ACCEPT_JSON)
-    guess_too_high = node.ask("POST /notify/43/1", ACCEPT_JSON)
-
-    assert with_token.json["value"] == 42
-    for response in guess_too_low, guess_too_high:
-        assert response.status == 200
-        assert response.text == ""
 
 
 def test_a_node_that_cannot_read_its_options_does_not_start_without_them(network):

@@ -181,14 +181,14 @@ def test_a_node_that_only_accepts_encryption_still_notifies_a_member_without_a_k
     until(lambda: node.metrics()['unum_notifies_sent_total{outcome="delivered"}'] > 0, interval=0.2)
 
 
-def test_extra_peers_get_a_signed_but_unencrypted_notify(start):
-    keyless_peer = start()
-    peer_with_key = start(keys=KEY)
-    node = start("--notify", f"127.0.0.1:{keyless_peer.port},127.0.0.1:{peer_with_key.port}", keys=KEY)
+def test_a_node_that_only_accepts_encryption_signs_its_notifies_for_a_member_with_tokens(start):
+    settings = {"keys": f"{KEY}\naccept\n", "tokens": TOKENS}
+    member = start(without_size=True, **settings)
 
-    node.await_writable().write(7)
+    node = start("--join", member.address, **settings)
 
-    until(lambda: keyless_peer.value() == "7" and peer_with_key.value() == "7")
+    until(lambda: node.metrics(ADMIN)['unum_notifies_sent_total{outcome="delivered"}'] > 0, interval=0.2)
+    assert member.ask("POST /notify/7/9").status == 401
 
 
 def encrypted_notify(
@@ -221,7 +221,7 @@ def post_notify(node, body):
 
 
 def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
-    node = start("--open-notify", keys=KEY).await_writable()
+    node = start(keys=KEY).await_writable()
     valid = encrypted_notify(value=7, generation=9)
 
     for case, body, status in [

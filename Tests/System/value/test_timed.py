@@ -164,9 +164,10 @@ def test_an_event_has_the_time_left(node):
     cancel_timer(node)
 
 
-def test_a_notify_carries_the_timer_to_a_node_outside_the_cluster(start):
-    receiver = start()
-    sender = start("--notify", f"127.0.0.1:{receiver.port}").await_writable()
+def test_a_notify_carries_the_timer_to_a_member_that_gets_no_datagrams(network):
+    sender, receiver = network.cluster(2)
+    sender.await_writable()
+    receiver.host.drop("iif eth0 meta l4proto udp")
 
     written = post(sender, "/set/1?for=1h&then=-7")
 

@@ -135,7 +135,6 @@ extension [Effect] {
 
   var dialledMembers: [Address] { compactMap { if case .dial(let member, _) = $0 { member } else { nil } } }
 
-  /// The notifies to members and to extra peers.
   var notifyCount: Int { count { if case .notify = $0 { true } else { false } } }
 
   /// The connectivity in each report that the node has become ready.

@@ -361,7 +361,7 @@ extension [Effect] {
   var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
   var notifiedMembers: [Address] {
-    compactMap { if case .notify(.member(let member, _, _), _, _) = $0 { member } else { nil } }
+    compactMap { if case .notify(let target, _, _) = $0 { target.member } else { nil } }
   }
   var receipts: [Receipt] { results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } } }
   var receiptOutcomes: [Receipt.Outcome] { receipts.map(\.outcome) }

@@ -9,9 +9,12 @@ import UnumSimulation
 enum VoterBugs {
   static let all: [PlantedBug] = [
     withVoters("a stamp is sent to peers before it is committed", breaks: .onlyCommittedIsShown) { bug in
-      bug.effects = { _, _, effects in
+      var lastTargets: [Int: NotifyTarget] = [:]
+      bug.effects = { host, _, effects in
+        for case .notify(let target, _, _) in effects { lastTargets[host] = target }
+        guard let target = lastTargets[host] else { return effects }
         let acceptedStamps = effects.compactMap { $0.votes?.state.stamp }
-        return effects + acceptedStamps.map { .notify(.peer(0), max($0, Stamp.initial), Lineage.unknown) }
+        return effects + acceptedStamps.map { .notify(target, max($0, Stamp.initial), Lineage.unknown) }
       }
     },
     withVoters(

@@ -169,7 +169,8 @@ extension Action {
     cluster.heal()
     let stamp = cluster.stamp(of: 2)
     let receiver = cluster.hosts[0].address
-    let notify = Effect.notify(.member(receiver, http: receiver.with(port: DefaultPort.http)), stamp, Lineage.unknown)
+    let target = NotifyTarget(receiver, http: receiver.with(port: DefaultPort.http))
+    let notify = Effect.notify(target, stamp, Lineage.unknown)
     let gossip = cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0)
     let datagram = Effect.send(gossip, to: receiver)
     cluster.send(isNotify ? notify : datagram, from: 2, delay: .seconds(10))

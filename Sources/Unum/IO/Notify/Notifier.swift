@@ -1,20 +1,18 @@
-// Sends the value to peers over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`, with
+// Sends the value to members over HTTP: `POST /notify/<value>/<generation>?notifier=<name>&cluster=<name>`, with
 // `&lineage=<hashes>` if it is known, and `&for=<n>ms&then=<value>` for a timed write. A node that encrypts sends
-// members `POST /notify` with a `NotifyBody` instead. All work is on one loop.
+// `POST /notify` with a `NotifyBody` instead. All work is on one loop.
 //
 // A post to a dead member also asks its receiver for its UDP address (see `AddressField`).
 //
-// This is the slow fallback for the datagrams. It also reaches nodes of Kuba Martin's Go tutorial (see the README),
-// which understand none of our datagrams. Each peer has at most one request in flight. Behind that request we queue
-// only the newest stamp, which supersedes all older ones. A connection is kept for the next post, because opening and
-// closing it takes more packets than the post itself.
+// This is the slow fallback for the datagrams. Each peer has at most one request in flight. Behind that request we
+// queue only the newest stamp, which supersedes all older ones. A connection is kept for the next post, because opening
+// and closing it takes more packets than the post itself.
 //
 // We use no HTTP client library. Its pool would hide when a connection ends, which is how we detect a crashed member.
 
 import NIOConcurrencyHelpers
 package import NIOCore
 import NIOHTTP1
-package import NIOPosix
 package import UnumCore
 
 package final class Notifier: Sendable {
@@ -32,13 +30,11 @@ package final class Notifier: Sendable {
   }
 
   private let loop: any EventLoop
-  private let threads: NIOThreadPool
-  private let extraPeers: [HostPort?]
   private let name: String
   /// The query that names the sender and its cluster. The receiver needs the cluster, because a node of another cluster
   /// may have taken over a member's address.
   private let query: String
-  private let maximumIdleConnections: Int
+  let maximumIdleConnections: Int
   private let report: @Sendable (Event) -> Void
   private let state: NIOLoopBoundBox<State>
   private let counts = NIOLockedValueBox([PostResult: UInt64]())
@@ -46,27 +42,21 @@ package final class Notifier: Sendable {
   private struct State {
     var times: NotifyTimeouts
     var notifyKeys: NotifyKeys?
-    var peers: [PeerID: Peer] = [:]
+    /// The members by their UDP address, because their HTTP port may change.
+    var peers: [Address: Peer] = [:]
     /// Members whose connections are kept for as long as they last, because a close may mean a crash.
-    var monitored: [PeerID] = []
+    var monitored: [Address] = []
     var isClosed = false
-  }
-
-  /// Identifies a peer. A member goes by its UDP address, because its HTTP port may change. An extra peer goes by its
-  /// index in `NodeConfiguration.notifyPeers`.
-  private enum PeerID: Hashable {
-    case member(Address)
-    case extraPeer(Int)
   }
 
   private struct Notify {
     var stamp: Stamp
     var lineage: Lineage
-    var asksForAddress = false
+    var asksForAddress: Bool
   }
 
   private struct Peer {
-    var destination: Destination
+    var destination: Address
     /// Whether a request is in flight.
     var isBusy = false
     /// Whether the destination has changed since that request began.
@@ -78,17 +68,12 @@ package final class Notifier: Sendable {
     var idleTimer: Scheduled<Void>?
 
     /// Queues a notify behind the request in flight. Only the newest stamp is kept.
-    mutating func enqueue(_ notify: Notify, to newDestination: Destination) {
+    mutating func enqueue(_ notify: Notify, to newDestination: Address) {
       if destination != newDestination { hasMoved = true }
       destination = newDestination
       if let next, next.stamp >= notify.stamp { return }
       next = notify
     }
-  }
-
-  private enum Destination: Equatable {
-    case address(Address)
-    case host(HostPort)
   }
 
   /// The bounds of `idleConnectionLimit`. The lower one covers the three monitored members, and lets a hundred nodes of
@@ -97,7 +82,7 @@ package final class Notifier: Sendable {
   private static let idleConnectionBounds = 4...32
   /// A node keeps one idle connection for this many open files, so the usual 1,024 files reach the upper bound.
   private static let filesPerIdleConnection = 32
-  /// The limit of posts in flight to members, to guard against bugs: normally there are fewer than ten.
+  /// The limit of posts in flight, to guard against bugs: normally there are fewer than ten.
   private static let maximumBusy = 64
 
   /// How many idle connections a node with this many open files keeps, including those to monitored members. On
@@ -107,46 +92,33 @@ package final class Notifier: Sendable {
     return min(max(affordable, idleConnectionBounds.lowerBound), idleConnectionBounds.upperBound)
   }
 
-  /// Makes a notifier that posts under this name and cluster, to members and to the extra `peers`.
-  /// - Parameter report: called when a notify to a member is delivered or gets a 401, and when a monitored connection
-  ///   ends.
+  /// Makes a notifier that posts under this name and cluster.
+  /// - Parameter report: called when a notify is delivered or gets a 401, and when a monitored connection ends.
   package init(
-    peers: [String], name: String, cluster: String, loop: any EventLoop, threads: NIOThreadPool = .singleton,
-    openFiles: Int, times: NotifyTimeouts = NotifyTimeouts(),
+    name: String, cluster: String, loop: any EventLoop, openFiles: Int, times: NotifyTimeouts = NotifyTimeouts(),
     notifyKeys: NotifyKeys? = nil, report: @escaping @Sendable (Event) -> Void
   ) {
-    self.extraPeers = peers.map { HostPort($0, defaultPort: DefaultPort.http) }
     self.name = name
     query = "notifier=\(name.queryEncoded)&cluster=\(cluster.queryEncoded)"
     maximumIdleConnections = Notifier.idleConnectionLimit(openFiles: openFiles)
     self.loop = loop
-    self.threads = threads
     self.report = report
     state = .makeBoxSendingValue(State(times: times, notifyKeys: notifyKeys), eventLoop: loop)
   }
 
   /// Posts the stamp, now or after the peer's current request. Any thread may call it.
   package func post(_ stamp: Stamp, _ lineage: Lineage = .unknown, to target: NotifyTarget) {
-    loop.execute { [self] in
-      var notify = Notify(stamp: stamp, lineage: lineage)
-      switch target {
-      case .member(let member, let http, let asksForAddress):
-        notify.asksForAddress = asksForAddress
-        post(notify, .member(member), .address(http))
-      case .peer(let index):
-        guard extraPeers.indices.contains(index), let host = extraPeers[index] else { return record(.failed) }
-        post(notify, .extraPeer(index), .host(host))
-      }
-    }
+    let notify = Notify(stamp: stamp, lineage: lineage, asksForAddress: target.asksForAddress)
+    loop.execute { [self] in post(notify, to: target.member, at: target.http) }
   }
 
   /// Replaces the list of monitored members, whose connections have no idle timeout. Any thread may call it.
   package func keepConnections(to members: [Address]) {
     loop.execute { [self] in
       let previouslyMonitored = state.value.monitored
-      state.value.monitored = members.map { .member($0) }
-      for id in state.value.monitored { state.value.peers[id]?.idleTimer?.cancel() }
-      for id in previouslyMonitored where state.value.peers[id]?.isBusy == false { keepIdleOrForget(id) }
+      state.value.monitored = members
+      for member in state.value.monitored { state.value.peers[member]?.idleTimer?.cancel() }
+      for member in previouslyMonitored where state.value.peers[member]?.isBusy == false { keepIdleOrForget(member) }
     }
   }
 
@@ -183,15 +155,16 @@ package final class Notifier: Sendable {
 // MARK: One post, step by step; all on the loop
 
 extension Notifier {
-  private func post(_ notify: Notify, _ id: PeerID, _ destination: Destination) {
+  private func post(_ notify: Notify, to member: Address, at destination: Address) {
     guard !state.value.isClosed else { return }
-    var peer = state.value.peers[id] ?? Peer(destination: destination)
+    var peer = state.value.peers[member] ?? Peer(destination: destination)
     if peer.isBusy {
       peer.enqueue(notify, to: destination)
-      state.value.peers[id] = peer
+      state.value.peers[member] = peer
       return
     }
-    guard mayBegin(id) else { return record(.dropped) }
+    let busyCount = state.value.peers.values.count(where: \.isBusy)
+    guard busyCount < Notifier.maximumBusy else { return record(.dropped) }
     if peer.destination != destination {
       // The member restarted with another HTTP port.
       peer.connection?.close()
@@ -202,58 +175,36 @@ extension Notifier {
     peer.idleTimer?.cancel()
     peer.idleTimer = nil
     let idleConnection = peer.connection.take()
-    state.value.peers[id] = peer
+    state.value.peers[member] = peer
     if let idleConnection {
-      if idleConnection.isOpen { return deliver(notify, to: id, on: idleConnection, isNewConnection: false) }
-      reportEndIfMonitored(id)
+      if idleConnection.isOpen { return deliver(notify, to: member, on: idleConnection, isNewConnection: false) }
+      reportEndIfMonitored(member)
     }
-    connectAndDeliver(notify, to: id, at: destination)
+    connectAndDeliver(notify, to: member, at: destination)
   }
 
-  /// Whether a post may begin. Only posts to members count towards `maximumBusy`. Otherwise extra peers could use up
-  /// the limit, because a hung name server keeps each of them busy for half a minute. The configuration bounds the
-  /// number of extra peers.
-  private func mayBegin(_ id: PeerID) -> Bool {
-    guard case .member = id else { return true }
-    let busy = state.value.peers.count { id, peer in
-      if case .member = id { peer.isBusy } else { false }
-    }
-    return busy < Notifier.maximumBusy
-  }
-
-  private func connectAndDeliver(_ notify: Notify, to id: PeerID, at destination: Destination) {
-    let addresses =
-      switch destination {
-      case .address(let address): loop.makeSucceededFuture([address])
-      case .host(let host): NameResolver.lookUp(host, on: loop, threads: threads)
-      }
-    let loop = self.loop
-    let times = state.value.times
-    addresses
-      .flatMap { NotifyConnection.open($0, on: loop, times: times) }
+  private func connectAndDeliver(_ notify: Notify, to member: Address, at destination: Address) {
+    NotifyConnection.open(destination, on: loop, times: state.value.times)
       .assumeIsolated()
       .whenComplete { [self] result in
         switch result {
         case .success(let connection):
           guard !state.value.isClosed else { return connection.close() }
           // Register here rather than for each post, because a connection keeps every callback until it closes.
-          connection.whenClosed { [weak self] in self?.connectionClosed(id) }
-          deliver(notify, to: id, on: connection, isNewConnection: true)
+          connection.whenClosed { [weak self] in self?.connectionClosed(member) }
+          deliver(notify, to: member, on: connection, isNewConnection: true)
         case .failure(let error):
           let outcome: PostResult = NotifyConnection.isRefusal(error) ? .refused : .failed
-          finishPost(id, outcome, reusing: nil)
+          finishPost(member, outcome, reusing: nil)
         }
       }
   }
 
-  /// Sends the request. Extra peers get the plain form, because they may have no key, or run another program.
-  private func send(_ notify: Notify, to id: PeerID, on connection: NotifyConnection) -> EventLoopFuture<
-    HTTPResponseHead
-  > {
+  private func send(_ notify: Notify, on connection: NotifyConnection) -> EventLoopFuture<HTTPResponseHead> {
     let timeout = state.value.times.response
     var fields = HTTPHeaders()
     if notify.asksForAddress { fields.add(name: AddressField.request, value: "true") }
-    if case .member = id, let keys = state.value.notifyKeys, keys.encrypts {
+    if let keys = state.value.notifyKeys, keys.encrypts {
       guard let body = keys.encrypt((notify.stamp, notify.lineage, name)) else {
         return loop.makeFailedFuture(NotifyError.cipherFailed)
       }
@@ -269,41 +220,41 @@ extension Notifier {
     return connection.post(uri, fields: fields, within: timeout)
   }
 
-  private func deliver(_ notify: Notify, to id: PeerID, on connection: NotifyConnection, isNewConnection: Bool) {
-    send(notify, to: id, on: connection).assumeIsolated().whenComplete { [self] result in
+  private func deliver(_ notify: Notify, to member: Address, on connection: NotifyConnection, isNewConnection: Bool) {
+    send(notify, on: connection).assumeIsolated().whenComplete { [self] result in
       switch result {
       case .success(let response):
-        let outcome: PostResult = Notifier.isDelivered(response, to: id) ? .delivered : .rejected
-        finishPost(id, outcome, reusing: connection)
+        let outcome: PostResult = Notifier.isDelivered(response) ? .delivered : .rejected
+        finishPost(member, outcome, reusing: connection)
         // A 401 refuses the stamp, but still shows that the connection is open.
-        if outcome == .delivered || response.status.code == 401 { reportResponse(response, of: id) }
+        if outcome == .delivered || response.status.code == 401 { reportResponse(response, of: member) }
       case .failure(let error):
         connection.close()
-        if isNewConnection { return finishPost(id, .failed, reusing: nil) }
+        if isNewConnection { return finishPost(member, .failed, reusing: nil) }
         // After a timeout it was this node that ended the connection, not the peer.
         let hasTimedOut = (error as? NotifyError) == .timedOut
-        if !hasTimedOut { reportEndIfMonitored(id) }
+        if !hasTimedOut { reportEndIfMonitored(member) }
         // A peer may close a kept connection just when we use it. The peer may well be healthy, and sending a
         // notify twice does no harm, so try a new connection.
-        guard !state.value.isClosed, let destination = state.value.peers[id]?.destination else {
-          return finishPost(id, .failed, reusing: nil)
+        guard !state.value.isClosed, let destination = state.value.peers[member]?.destination else {
+          return finishPost(member, .failed, reusing: nil)
         }
-        connectAndDeliver(notify, to: id, at: destination)
+        connectAndDeliver(notify, to: member, at: destination)
       }
     }
   }
 
   /// Whether a response counts as delivered. In a cluster with voters, a member that is behind waits for the voters'
   /// decision instead of merging our stamp. It responds with 409 and its own stamp as ETag, which counts too.
-  private static func isDelivered(_ response: HTTPResponseHead, to id: PeerID) -> Bool {
-    if case .member = id, response.status.code == 409 { return response.headers.contains(name: "ETag") }
+  private static func isDelivered(_ response: HTTPResponseHead) -> Bool {
+    if response.status.code == 409 { return response.headers.contains(name: "ETag") }
     return response.status.code == 200
   }
 
   /// Ends a post: counts its outcome, keeps the connection if it is reusable, and starts the queued notify.
-  private func finishPost(_ id: PeerID, _ outcome: PostResult, reusing connection: NotifyConnection?) {
+  private func finishPost(_ member: Address, _ outcome: PostResult, reusing connection: NotifyConnection?) {
     record(outcome)
-    guard !state.value.isClosed, var peer = state.value.peers[id] else {
+    guard !state.value.isClosed, var peer = state.value.peers[member] else {
       connection?.close()
       return
     }
@@ -314,46 +265,46 @@ extension Notifier {
     let isReusable = connection?.isOpen == true && !peer.hasMoved
     peer.connection = isReusable ? connection : nil
     peer.hasMoved = false
-    state.value.peers[id] = peer
-    if let next { post(next, id, peer.destination) } else { keepIdleOrForget(id) }
+    state.value.peers[member] = peer
+    if let next { post(next, to: member, at: peer.destination) } else { keepIdleOrForget(member) }
   }
 
-  /// Reports the response to a post to a member, with the UDP address that the response states.
-  private func reportResponse(_ response: HTTPResponseHead, of id: PeerID) {
-    guard case .member(let member) = id, !state.value.isClosed else { return }
+  /// Reports the response to a post, with the UDP address that the response states.
+  private func reportResponse(_ response: HTTPResponseHead, of member: Address) {
+    guard !state.value.isClosed else { return }
     let receiver = response.headers.first(name: AddressField.response).flatMap { Address(text: $0) }
     report(.notifyDelivered(member, receiver: receiver))
   }
 
   /// Starts the idle timeout of the peer's connection. Forgets the peer instead if it has no connection, or if too many
   /// are idle.
-  private func keepIdleOrForget(_ id: PeerID) {
-    guard state.value.peers[id]?.connection != nil else { return forget(id) }
+  private func keepIdleOrForget(_ member: Address) {
+    guard state.value.peers[member]?.connection != nil else { return forget(member) }
     // A monitored member's connection has no idle timeout.
-    if state.value.monitored.contains(id) { return }
+    if state.value.monitored.contains(member) { return }
     let idleCount = state.value.peers.values.count { $0.connection != nil && !$0.isBusy }
-    guard idleCount <= maximumIdleConnections else { return forget(id) }
+    guard idleCount <= maximumIdleConnections else { return forget(member) }
     let timeout = state.value.times.idle
-    state.value.peers[id]?.idleTimer = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
-      self?.forget(id)
+    state.value.peers[member]?.idleTimer = loop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in
+      self?.forget(member)
     }
   }
 
   /// Forgets a peer that has closed its kept connection, and reports the end.
-  private func connectionClosed(_ id: PeerID) {
-    guard let peer = state.value.peers[id], !peer.isBusy else { return }
+  private func connectionClosed(_ member: Address) {
+    guard let peer = state.value.peers[member], !peer.isBusy else { return }
     guard let connection = peer.connection, !connection.isOpen else { return }
-    forget(id)
-    reportEndIfMonitored(id)
+    forget(member)
+    reportEndIfMonitored(member)
   }
 
   /// Reports that a monitored member has ended its connection, which may mean that its process has ended.
-  private func reportEndIfMonitored(_ id: PeerID) {
-    if case .member(let member) = id, state.value.monitored.contains(id) { report(.connectionEnded(member)) }
+  private func reportEndIfMonitored(_ member: Address) {
+    if state.value.monitored.contains(member) { report(.connectionEnded(member)) }
   }
 
-  private func forget(_ id: PeerID) {
-    let peer = state.value.peers.removeValue(forKey: id)
+  private func forget(_ member: Address) {
+    let peer = state.value.peers.removeValue(forKey: member)
     peer?.idleTimer?.cancel()
     peer?.connection?.close()
   }

@@ -25,29 +25,13 @@ final class NotifyConnection: Sendable {
   private let handler: NIOLoopBound<NotifyHandler>
   private let host: String
 
-  /// How many addresses of one name to try.
-  private static let maximumAddresses = 4
-
   private init(channel: any Channel, handler: NotifyHandler, host: String) {
     self.channel = channel
     self.handler = NIOLoopBound(handler, eventLoop: channel.eventLoop)
     self.host = host
   }
 
-  /// Connects to the first of the addresses that accepts.
   static func open(
-    _ addresses: [Address], on loop: any EventLoop, times: NotifyTimeouts
-  ) -> EventLoopFuture<NotifyConnection> {
-    let usable = addresses.filter(\.isValidDestination).prefix(maximumAddresses)
-    guard let first = usable.first else { return loop.makeFailedFuture(NotifyError.noAddress) }
-    var attempt = open(first, on: loop, times: times)
-    for fallback in usable.dropFirst() {
-      attempt = attempt.flatMapError { _ in open(fallback, on: loop, times: times) }
-    }
-    return attempt
-  }
-
-  private static func open(
     _ address: Address, on loop: any EventLoop, times: NotifyTimeouts
   ) -> EventLoopFuture<NotifyConnection> {
     var limits = NIOHTTPDecoderLimitConfiguration()
@@ -109,7 +93,7 @@ final class NotifyConnection: Sendable {
 
 /// Why a post got no response.
 enum NotifyError: Error {
-  case noAddress, timedOut, tooLong, unsolicited, closed, cipherFailed
+  case timedOut, tooLong, unsolicited, closed, cipherFailed
 }
 
 /// Collects one response at a time.

@@ -188,7 +188,7 @@ extension Outbox {
   mutating func notify(_ members: [Address], of current: StampWithLineage, _ context: Context) {
     for address in members {
       guard let member = context.members[address] else { continue }
-      let target = NotifyTarget.member(address, http: member.http, asksForAddress: !member.isActive)
+      let target = NotifyTarget(address, http: member.http, asksForAddress: !member.isActive)
       emit(.notify(target, current.stamp, current.lineage))
     }
   }

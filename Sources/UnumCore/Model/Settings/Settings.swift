@@ -59,9 +59,6 @@ package struct Settings: Equatable, Sendable {
   /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []
 
-  /// More peers to notify over HTTP, as configured (`--notify`). As with seeds, only their count matters here.
-  package var notifyPeers: [String] = []
-
   /// Which addresses our socket can send to.
   package var reach = Reach.both
 
@@ -199,8 +196,7 @@ package struct Settings: Equatable, Sendable {
   /// stream of writes the next push reaches that member just as soon.
   package var replyRate = 100
   package var replyBurst = 60
-  /// How often to notify over HTTP. Notifies are a fallback for UDP. They also reach nodes that run the Go tutorial's
-  /// program, on which Unum is based (see `NotifyTicker`).
+  /// How often to notify over HTTP. Notifies are a fallback for UDP (see `NotifyTicker`).
   package var notifyInterval: Duration = .seconds(2)
   /// How many members each notify goes to.
   package var notifyFanout = 2

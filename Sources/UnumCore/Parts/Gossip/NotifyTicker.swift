@@ -1,8 +1,7 @@
 // The ticker: every two seconds, a node posts its stamp to `/notify` on two random live peers, over HTTP.
 //
 // Each receiver keeps the greater stamp and posts it onwards at its own ticks, so the ticker alone brings a write to
-// all nodes. Datagrams usually get there first (see `StampPush`). The ticker is the fallback if they get lost. It also
-// lets nodes of the Go tutorial on which Unum is based take part (see README.md).
+// all nodes. Datagrams usually get there first (see `StampPush`). The ticker is the fallback if they get lost.
 
 struct NotifyTicker: Equatable, Sendable {
   /// The time of the next tick.
@@ -10,7 +9,7 @@ struct NotifyTicker: Equatable, Sendable {
 
   init(at firstTick: Instant) { deadline = firstTick }
 
-  /// Posts the stamp to random live members, and to the extra peers of `--notify`. Call it at the deadline.
+  /// Posts the stamp to random live members. Call it at the deadline.
   /// - Returns: the members that were chosen.
   mutating func tick(
     _ current: StampWithLineage, _ context: Context, using generator: inout Generator, into outbox: inout Outbox
@@ -22,10 +21,6 @@ struct NotifyTicker: Equatable, Sendable {
       member.address != context.localAddress && member.mayBeDialled
     }
     outbox.notify(livePeers, of: current, context)
-
-    for extraPeer in context.settings.notifyPeers.indices {
-      outbox.emit(.notify(.peer(extraPeer), current.stamp, current.lineage))
-    }
     return livePeers
   }
 

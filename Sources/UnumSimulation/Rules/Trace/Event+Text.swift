@@ -42,8 +42,7 @@ extension Effect {
   var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
-    case .notify(.member(_, let http, _), let stamp, _): "notify of \(stamp.description) to \(http)"
-    case .notify(.peer(let peer), let stamp, _): "notify of \(stamp.description) to extra peer \(peer)"
+    case .notify(let target, let stamp, _): "notify of \(stamp.description) to \(target.http)"
     case .keepConnections(let members) where members.isEmpty: "monitors nobody"
     case .keepConnections(let members): "monitors \(spaceSeparated(members))"
     case .publishMembers: "has another list of members"

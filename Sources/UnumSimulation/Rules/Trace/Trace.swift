@@ -90,13 +90,10 @@ package struct Trace: Sendable {
       add(bytes)
       mix(to.low ^ (UInt64(to.port) << 32))
     case .publish(let stamp), .retract(let stamp): add(stamp)
-    case .notify(.member(let member, let http, _), let stamp, _):
+    case .notify(let target, let stamp, _):
       add(stamp)
-      let ports = (UInt64(member.port) << 32) ^ (UInt64(http.port) << 48)
-      mix(member.low ^ ports)
-    case .notify(.peer(let peer), let stamp, _):
-      add(stamp)
-      mix(UInt64(peer))
+      let ports = (UInt64(target.member.port) << 32) ^ (UInt64(target.http.port) << 48)
+      mix(target.member.low ^ ports)
     case .keepConnections(let members): for member in members { mix(member.low) }
     case .publishMembers, .publishStatus, .confirmFresh: break
     case .dial(let member, _): mix(member.low ^ Marker.dial)

@@ -34,8 +34,8 @@ struct ReflectionRule {
     }
     for effect in step.effects {
       switch effect {
-      case .notify(.member(let member, _, _), _, _) where !responders.contains(member):
-        findings.broken(.reachedBeforeUsed, "posts to \(member), which never answered")
+      case .notify(let target, _, _) where !responders.contains(target.member):
+        findings.broken(.reachedBeforeUsed, "posts to \(target.member), which never answered")
       case .dial(let member, _) where !responders.contains(member):
         findings.broken(.reachedBeforeUsed, "tries the port of \(member), which never answered")
       case .send(let bytes, let address):

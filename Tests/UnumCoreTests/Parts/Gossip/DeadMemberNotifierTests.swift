@@ -50,7 +50,7 @@ struct DeadMemberNotifierTests {
 
     let effects = fixture.advance(by: .seconds(2))
 
-    let target = NotifyTarget.member(dead, http: dead.with(port: 8080), asksForAddress: true)
+    let target = NotifyTarget(dead, http: dead.with(port: 8080), asksForAddress: true)
     #expect(effects.contains(.notify(target, fixture.node.stamp, fixture.node.replica.register.lineage)))
   }
 

@@ -1,14 +1,14 @@
 // Which members get a notify over HTTP, and when.
 //
-// A notify posts our stamp. *Extra peers* are those of `--notify`, and `.peer(0)` is the first of them.
+// A notify posts our stamp.
 
 import Testing
 
 @testable import UnumCore
 
 struct NotifyTickerTests {
-  @Test func `every two seconds two members and all extra peers are notified over HTTP`() {
-    var fixture = NodeFixture { $0.notifyPeers = ["one", "two"] }
+  @Test func `every two seconds two members are notified over HTTP`() {
+    var fixture = NodeFixture()
     fixture.join(Peer.numbered(1...5))
     fixture.advance(by: .seconds(2))
     fixture.requestSet(7)
@@ -18,14 +18,11 @@ struct NotifyTickerTests {
       if case .notify(let target, let stamp, _) = effect { notifies.append((time, target, stamp)) }
     }
 
-    #expect(notifies.count == 12, "three rounds, each to two members and two extra peers")
+    #expect(notifies.count == 6, "three rounds, each to two members")
     #expect(Set(notifies.map(\.at)).count == 3)
     #expect(notifies.allSatisfy { $0.stamp == Stamp(generation: 1, value: 7) })
-    #expect(notifies.count { $0.target == .peer(0) } == 3)
-    #expect(notifies.count { $0.target == .peer(1) } == 3)
-    for case .member(let address, let http, let asksForAddress) in notifies.map(\.target) {
-      #expect(http == address.with(port: 8080))
-      #expect(!asksForAddress)
+    for target in notifies.map(\.target) {
+      #expect(target == NotifyTarget(target.member, http: target.member.with(port: 8080), asksForAddress: false))
     }
   }
 
@@ -71,12 +68,6 @@ struct NotifyTickerTests {
     #expect(pairs.count == 21, "every pair of the seven members is chosen")
   }
 
-  @Test func `a lone node notifies its extra peers`() {
-    var fixture = NodeFixture { $0.notifyPeers = ["one"] }
-    let effects = fixture.advance(by: .seconds(6))
-    #expect(effects.notifyCount == 3)
-  }
-
   @Test func `a member that has never sent us an ack gets no notify`() {
     var context = Context.withPeers(1)
     _ = context.members.insert(MemberEntry(record: Peer(2).record(), since: context.time, verification: .indirect))
@@ -90,7 +81,7 @@ struct NotifyTickerTests {
   }
 
   @Test func `a node that leaves posts to nobody`() {
-    var fixture = NodeFixture.settled(peers: 2) { $0.notifyPeers = ["one"] }
+    var fixture = NodeFixture.settled(peers: 2)
 
     _ = fixture.handle(.leaveRequested)
     let effects = fixture.advance(by: .seconds(5))
