@@ -23,12 +23,12 @@ from unum_harness.stamp import Stamp
 
 
 class GossipRun(Run):
-    def __init__(self, engine: Engine, seed: int, seconds: int, bounds: Bounds, pace: float = 1.0) -> None:
-        super().__init__(engine, seed, seconds, bounds, pace)
+    def __init__(self, engine: Engine, seed: int, seconds: int, bounds: Bounds) -> None:
+        super().__init__(engine, seed, seconds, bounds)
         self.steps = self._make_plan()
         self.judge = Judge(self.truth, bounds, self.report)
         self.causal_client = CausalClient(engine, self.judge, seed)
-        self.observer = Observer(engine, self.judge, seed, pace)
+        self.observer = Observer(engine, self.judge, seed)
         self.observer.add_writer(self.causal_client.read_or_write)
         self.faults: GossipFaults = GossipFaults(engine, self.observer, self.keys, seed)
         self._lost_write_count = 0

@@ -37,13 +37,12 @@ def key_id(key: str) -> str:
 
 
 class Keys:
-    def __init__(self, engine: Engine, truth: Truth, report: Report, bound: float, pace: float = 1.0) -> None:
+    def __init__(self, engine: Engine, truth: Truth, report: Report, bound: float) -> None:
         self.engine = engine
         self.truth = truth
         self.report = report
         # How long a running node may take to load new keys.
         self.bound = bound
-        self.pace = pace
         self.key = new_key()
         self._rotation_lock = threading.Lock()
         # The epoch in which each node was told to reload its keys, during the current step. A fault, such as a
@@ -87,7 +86,7 @@ class Keys:
                     self.report.violation(Kind.LATE, text)
                 elif states[node].is_up:
                     self._signal_once(node, states[node].epoch)
-            time.sleep(POLL_INTERVAL / self.pace)
+            time.sleep(POLL_INTERVAL)
         # Only paused nodes can still be pending. They have missed this step.
         self.truth.set_nodes_with_old_keys(pending, time.monotonic())
         self.report.log(f"the key {description}: after {time.monotonic() - started_at:.2f} s")

@@ -48,7 +48,7 @@ class Watcher:
 
 class Observer:
     def __init__(self, cluster: Endpoints, judge: Judge, seed: int | str, pace: float = 1.0) -> None:
-        """All intervals are divided by `pace`, so that tests with small bounds can query more often."""
+        """All intervals are divided by `pace`, so that clusters that share a machine can be queried less often."""
         self.cluster = cluster
         self.judge = judge
         self.truth = judge.truth

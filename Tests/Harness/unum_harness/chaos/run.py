@@ -32,18 +32,16 @@ PROCESS_CHECK_INTERVAL = 1.0
 
 
 class Run(abc.ABC):
-    def __init__(self, engine: Engine, seed: int, seconds: int, bounds: Bounds, pace: float = 1.0) -> None:
-        """`pace` says how many times more often than usual the nodes are queried."""
+    def __init__(self, engine: Engine, seed: int, seconds: int, bounds: Bounds) -> None:
         self.engine = engine
         self.seed = seed
         self.seconds = seconds
         self.bounds = bounds
-        self.pace = pace
         self.directory = engine.directory
         self.nodes = range(engine.node_count)
         self.report = Report((self.directory / "events.log").open("w"))
         self.truth = Truth(engine.node_count, bounds.spread, bounds.handover, engine.has_disks)
-        self.keys = Keys(engine, self.truth, self.report, bounds.response, pace)
+        self.keys = Keys(engine, self.truth, self.report, bounds.response)
         self.faults = Faults(engine, self.truth, self.report, self.keys, seed)
         # The stamp on which all nodes agreed after the faults.
         self.final_stamp: Stamp | None = None
@@ -145,7 +143,7 @@ class Run(abc.ABC):
                 self.report.log(f"{description}: after {elapsed:.2f} s")
                 return elapsed
             self._check_processes()
-            time.sleep(POLL_INTERVAL / self.pace)
+            time.sleep(POLL_INTERVAL)
 
     def _sleep_until(self, deadline: float) -> None:
         while True:
