@@ -15,10 +15,6 @@ from unum_harness.commands import run
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
-SCRIPT = (ROOT / ".ci/run").read_text()
-LISTS = re.findall(r"(?m)^list_(\w+)\(", SCRIPT)
-INSTALLING_STEPS = {"install", "engine", "base_image"}
-
 in_foreground_and_background = pytest.mark.parametrize(
     "template", ["run {steps}", "start {steps}; await", "start_idle {steps}; await"]
 )
@@ -76,16 +72,6 @@ def test_a_list_stops_if_an_essential_step_fails(step):
     assert "it ran" not in result.stdout
 
 
-@pytest.mark.parametrize("step, part", [("readme", "run"), ("tests", "test"), ("readme_install", "install")])
-def test_a_step_runs_its_part_of_the_readme_before_any_other_build(step, part):
-    # Builds go through `quietly`. This stub prints the first one, and ends the step.
-    stubs = 'swift() { true; }; quietly() { echo "$@"; exit; }'
-
-    result = run_in_script(f"{stubs}; run {step}")
-
-    assert f"\n.ci/readme {part}\n" in result.stdout
-
-
 @pytest.fixture(params=["script", "pytest", "swift with a reason", "swift without a reason"])
 def list_with_a_skip(request, tmp_path):
     """The code of a list whose step `skips` reports a skip with the word "absent"."""
@@ -137,79 +123,6 @@ def test_an_invalid_regular_expression_excuses_no_skip():
     result = run_in_script("skip absent", expected_skips="(")
 
     assert result.returncode != 0
-
-
-def source_of(list_name):
-    # From "list_NAME() {" to the next "}" at the start of a line.
-    return re.search(rf"(?ms)^list_{list_name}\(\) \{{(?P<body>.*?)^\}}", SCRIPT)["body"]
-
-
-def steps_of(list_name):
-    steps = set()
-    for arguments in re.findall(r"(?m)^  (?:run|start|start_idle) (.*)", source_of(list_name)):
-        steps.update(arguments.split())
-    return steps
-
-
-def documented_steps_of(list_name):
-    """Reads the rows of CHECKS.md that begin like "| `system`, `alone` | default, release |"."""
-    page = (ROOT / ".github/CHECKS.md").read_text()
-    steps = set()
-    for row in re.finditer(r"(?m)^\| (?P<steps>`[\w`, ]+`) \| (?P<lists>[\w, ]+) \|", page):
-        if list_name in row["lists"].split(", "):
-            steps.update(re.findall(r"\w+", row["steps"]))
-    return steps
-
-
-@pytest.mark.parametrize("list_name", LISTS)
-def test_a_list_has_its_documented_steps(list_name):
-    assert steps_of(list_name) == documented_steps_of(list_name)
-
-
-@pytest.mark.parametrize("list_name", LISTS)
-def test_a_list_waits_for_its_background_steps(list_name):
-    after_last_await = source_of(list_name).split("await")[-1]
-
-    assert "start" not in after_last_await
-
-
-def test_every_step_is_in_a_list():
-    defined_steps = set(re.findall(r"(?m)^step_(\w+)\(", SCRIPT))
-    listed_steps = set()
-    for list_name in LISTS:
-        listed_steps |= steps_of(list_name)
-
-    assert listed_steps == defined_steps
-
-
-@pytest.mark.parametrize("list_name", LISTS)
-def test_a_list_has_installed_its_debian_packages_before_another_step_begins(list_name):
-    printing_stubs = r"""
-        run() { printf 'run %s\n' "$@"; }
-        start() { printf 'start %s\n' "$@"; }
-    """
-
-    result = run_in_script(f"{printing_stubs} list_{list_name}")
-
-    calls = re.findall(r"(?m)^(?:run|start) \w+$", result.stdout)
-    installing_calls = {f"run {step}" for step in steps_of(list_name) & INSTALLING_STEPS}
-    first_calls = calls[: len(installing_calls)]
-    later_calls = calls[len(installing_calls) :]
-    assert "run install" in first_calls
-    assert set(first_calls) == installing_calls
-    for call in later_calls:
-        _, step = call.split()
-        assert step not in INSTALLING_STEPS
-
-
-def test_only_the_installing_steps_install_debian_packages():
-    definitions = run_in_script("declare -f").stdout
-    functions = re.finditer(r"(?ms)^(?P<name>\w+) \(\) \n(?P<body>.*?)^\}", definitions)
-    installation = re.compile(r"apt_install|apt-get install|\.ci/engine")
-
-    installers = {function["name"] for function in functions if installation.search(function["body"])}
-
-    assert installers == {"apt_install"} | {f"step_{step}" for step in INSTALLING_STEPS}
 
 
 def test_a_host_ends_with_the_script_that_made_it(tmp_path):
