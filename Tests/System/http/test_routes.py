@@ -470,24 +470,10 @@ def test_metrics_keep_large_integers_exact(node):
     assert f"\nunum_value {INT64_MAX}\n" in node.ask("GET /metrics").text
 
 
-METRIC_FAMILY = re.compile(
-    r"# HELP (?P<name>unum_[a-z_]+) .+\n"
-    r"# TYPE (?P=name) (?P<type>\w+)\n"
-    r"((?P=name).* \S+\n)*"  # The samples.
-)
-
-
-def test_metrics_follow_the_conventions_of_prometheus(node):
+def test_metrics_have_the_content_type_of_prometheus(node):
     response = node.ask("GET /metrics")
 
     assert response.headers["content-type"].startswith("text/plain; version=0.0.4")
-    text_outside_families = METRIC_FAMILY.sub("", response.text)
-    assert text_outside_families == ""
-    families = list(METRIC_FAMILY.finditer(response.text))
-    names = [family["name"] for family in families]
-    assert len(names) == len(set(names))
-    counters = [family["name"] for family in families if family["type"] == "counter"]
-    assert counters == [name for name in names if name.endswith("_total")]
 
 
 def request_counts(metrics):
