@@ -155,8 +155,7 @@ func client(
   var configuration = ClusterClient.Configuration(addresses: addresses, token: token)
   configuration.timeout = timeout
   configuration.tuning = ClientTuning(
-    watchTimeout: .longerThanAnyTest, firstLookupTimeout: .longerThanAnyTest,
-    stateLifetime: .longerThanAnyTest, probeDelay: .longerThanAnyTest)
+    watchTimeout: .longerThanAnyTest, stateLifetime: .longerThanAnyTest, probeDelay: .longerThanAnyTest)
   // This configuration follows redirects, so the tests show that the client turns them off.
   configuration.http = .singletonConfiguration
   change(&configuration)

@@ -109,7 +109,7 @@ public final class ClusterClient: ValueStore, Service {
     let loop = eventLoopGroup.any()
     let connections = ConnectionPool(configuration.http, on: loop)
     driver = FailoverDriver(
-      resolver: EndpointResolver(given, connections: connections, tuning: tuning, on: loop),
+      resolver: EndpointResolver(given, connections: connections, on: loop),
       transport: Transport(connections: connections, timeout: configuration.timeout, on: loop),
       table: NIOLockedValueBox(NodeTable(cluster: configuration.cluster, probeLifetime: tuning.stateLifetime)),
       probeDelay: tuning.probeDelay, logger: logger)
@@ -121,7 +121,7 @@ public final class ClusterClient: ValueStore, Service {
   /// A client of one node. It shares the cluster, credentials and connections of `other`, but has its own `seen`.
   init(of node: Endpoint, like other: ClusterClient) {
     tuning = other.tuning
-    let resolver = EndpointResolver([node], connections: other.transport.connections, tuning: tuning, on: other.loop)
+    let resolver = EndpointResolver([node], connections: other.transport.connections, on: other.loop)
     driver = FailoverDriver(
       resolver: resolver, transport: other.transport, table: other.table, probeDelay: tuning.probeDelay, logger: nil)
     logger = other.logger
@@ -166,7 +166,8 @@ public final class ClusterClient: ValueStore, Service {
   /// Waits for first look-ups, and returns a failure for each name that has no IP address.
   /// - Parameter time: how long to wait; nil for as long as a request would.
   package func lookupFailures(within time: Duration? = nil) async -> [NodeError] {
-    await resolver.nodesAfterLookups(within: time ?? tuning.firstLookupTimeout).compactMap(\.lookupFailure)
+    let nodes = await resolver.nodesAfterLookups(within: time ?? EndpointResolver.firstLookupTimeout)
+    return nodes.compactMap(\.lookupFailure)
   }
 
   /// Whether the client sends a token.

@@ -4,8 +4,6 @@ package struct ClientTuning: Sendable {
   package var watchTimeout: Duration = .seconds(9)
   /// The time between a named watch's heartbeats: a third of the 45 s for which a node counts each.
   package var heartbeatInterval: Duration = .seconds(15)
-  /// The timeout of a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
-  package var firstLookupTimeout: Duration = .seconds(30)
   /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
   package var stateLifetime: Duration = .seconds(1)
   /// How long an address may be silent before the next one is probed beside it. It is the minimum that RFC 8305

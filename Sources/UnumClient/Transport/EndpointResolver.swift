@@ -27,6 +27,8 @@ final class EndpointResolver: Sendable {
   /// How long we wait for an address before we use a later one. This way the order of the addresses decides which
   /// cluster the client uses, and not their speed.
   static let precedenceTimeout: Duration = .seconds(2)
+  /// The timeout of a name's first look-up. The resolver gives a dead name server 5 s for each search domain.
+  static let firstLookupTimeout: Duration = .seconds(30)
   /// How long a look-up's result is used while requests succeed. Kubernetes' name server has the same TTL.
   private static let resultLifetime: Duration = .seconds(5)
   /// The least time between two look-ups of a name. A working name server responds well within it.
@@ -34,15 +36,13 @@ final class EndpointResolver: Sendable {
 
   let given: [Endpoint]
   private let connections: ConnectionPool
-  private let tuning: ClientTuning
   private let loop: any EventLoop
   private let entries: NIOLockedValueBox<[Entry]>
   private let observers = NIOLockedValueBox<[ObjectIdentifier: @Sendable () -> Void]>([:])
 
-  init(_ given: [Endpoint], connections: ConnectionPool, tuning: ClientTuning, on loop: any EventLoop) {
+  init(_ given: [Endpoint], connections: ConnectionPool, on loop: any EventLoop) {
     self.given = given
     self.connections = connections
-    self.tuning = tuning
     self.loop = loop
     entries = NIOLockedValueBox(
       given.map { address in
@@ -85,12 +85,12 @@ final class EndpointResolver: Sendable {
   }
 
   private func lookUp(_ host: String, at index: Int) {
-    let timeoutError = LookupError.timeout(after: tuning.firstLookupTimeout)
+    let timeoutError = LookupError.timeout(after: Self.firstLookupTimeout)
     // The first two timers fire when `expectsLookupResult` and `pendingNamesHavePrecedence` expire.
     let timers = [
       loop.scheduleTask(in: TimeAmount(Self.minimumLookupInterval)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(Self.precedenceTimeout)) { self.notifyObservers() },
-      loop.scheduleTask(in: TimeAmount(tuning.firstLookupTimeout)) {
+      loop.scheduleTask(in: TimeAmount(Self.firstLookupTimeout)) {
         self.record(.failure(timeoutError), of: host, at: index)
       },
     ]

@@ -80,7 +80,7 @@ package enum Report: Equatable, Sendable {
   /// The node is ready for the first time. It reports `synchronised` as soon as it has one other member, because it has
   /// had no time to find the rest.
   case ready(Connectivity)
-  /// The periodic summary, also sent after a change. Above `Settings.reportedMembers`, it lists only the members that
+  /// The periodic summary, also sent after a change. In a large cluster, it lists only the members that
   /// changed since the last one; `active` counts all active members.
   case summary(members: [MemberSummary], active: Int, stamp: Stamp)
   /// This process did not run for this long. No member is accused because of the stall.

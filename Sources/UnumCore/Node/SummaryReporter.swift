@@ -11,6 +11,9 @@ struct SummaryReporter: Equatable, Sendable {
   private let interval: Duration
   private let minimumSpacing: Duration
 
+  /// The maximum number of members that a report lists in full; above that, it lists only those that changed.
+  private static let maximumListedMembers = 32
+
   init(at now: Instant, _ settings: Settings) {
     interval = settings.reportInterval
     minimumSpacing = settings.reportSpacing
@@ -44,7 +47,7 @@ struct SummaryReporter: Equatable, Sendable {
     hasChanges = false
     defer { changedMembers = [] }
     let members = context.members
-    let listsAllMembers = members.count <= context.settings.reportedMembers
+    let listsAllMembers = members.count <= SummaryReporter.maximumListedMembers
     let indices =
       if listsAllMembers {
         Array(0..<members.count)

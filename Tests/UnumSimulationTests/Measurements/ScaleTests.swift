@@ -175,7 +175,7 @@ private func residentMemory() -> Double {
     table.row("hosts", "seeds", "join of all s", "took s")
     let sizes = isFullRun ? [8, 50, 128, 512, 1000] : [8, 50]
     for hosts in sizes + extraSizes(from: "UNUM_JOIN") {
-      let admissionSeconds = Double(hosts) / Double(Settings().newcomerRate)
+      let admissionSeconds = Double(hosts) / Double(Settings.newcomerRate)
       // A small cluster must form in half a second. A large one gets a second, plus the time that admission takes.
       let limit = hosts <= 50 ? 0.5 : 1 + admissionSeconds
       for seedCount in [1, 10] where seedCount < hosts {

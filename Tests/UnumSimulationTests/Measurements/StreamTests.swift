@@ -179,7 +179,7 @@ import UnumSimulation
 
     let settings = Settings()
     // The stream lasts one second, so a node may send one second's rate and one burst, of pushes and of replies.
-    let limit = settings.pushRate + settings.pushBurst + settings.replyRate + settings.replyBurst
+    let limit = settings.pushRate + settings.pushBurst + Settings.replyRate + Settings.replyBurst
     let probeAllowance = 50
     #expect(result.sent.packets < Double(limit + probeAllowance))
     #expect(result.lost > 0)

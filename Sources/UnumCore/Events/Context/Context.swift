@@ -194,7 +194,7 @@ struct Context: Equatable, Sendable {
     var roundTrip = member.roundTrip.estimate ?? clusterRoundTrip
     if member.ackCount < Context.minimumRoundTripSamples { roundTrip = min(roundTrip, clusterRoundTrip) }
     let roundTripWithMargin = roundTrip * 5 / 4
-    return max(settings.evidenceInterval, roundTripWithMargin)
+    return max(Settings.evidenceInterval, roundTripWithMargin)
   }
 
   /// How many acks we need before we trust a member's own round trip. The first ack is often slow, and each further ack

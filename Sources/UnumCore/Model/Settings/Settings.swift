@@ -1,5 +1,6 @@
 // A node's options and the protocol's main timings and limits, each with its reason. Only the simulation and the tests
-// need to change the timings. A constant that nobody changes stands beside the code that uses it.
+// need to change the timings. A constant that nobody changes stands beside the code that uses it, or here if several
+// parts or the simulation's rules need it.
 //
 // The figures are for LAN round trips, from the simulation (`Tests/Benchmarks/results/detection.csv`, and
 // `UNUM_FIGURES=1 swift test -c release --filter FiguresTests`). A probe's times are multiplied by the local health and
@@ -107,8 +108,6 @@ package struct Settings: Equatable, Sendable {
   package var helpers = 3
   /// When a probe without an ack has failed. This leaves the last ping 140 ms, and must be below the period.
   package var probeTimeout: Duration = .milliseconds(350)
-  /// The share of the requester's deadline after which a helper sends a nack (Lifeguard, section IV.A).
-  package var nackShare = 0.8
   /// The worst local health score (Lifeguard's S). At a score of 8, a probe takes nine times as long.
   package var maximumLocalHealth = 8
 
@@ -146,7 +145,7 @@ package struct Settings: Equatable, Sendable {
   package var monitoredMembers = 3
   /// The time between two pings to a member whose port refuses. Four missed pings prove a death, or more if datagrams
   /// get lost. So a running member whose port refuses connections survives a pause of four such intervals.
-  package var evidenceInterval: Duration = .milliseconds(10)
+  package static let evidenceInterval: Duration = .milliseconds(10)
 
   // MARK: Dissemination (SWIM, section 4.1)
 
@@ -168,12 +167,6 @@ package struct Settings: Equatable, Sendable {
   /// When the pushes of one change go out; a newer stamp restarts the schedule. The repeats make up for loss: without
   /// them, a node that missed a write would wait for the next probe, a few hundred milliseconds later.
   package var pushes: [Duration] = [.zero, .milliseconds(10), .milliseconds(30)]
-  /// The minimum time from one round of pushes to the first round of a newer stamp. Of several stamps in that time,
-  /// only the newest is sent. It is about a datagram's latency. With a spacing of 10 ms and 200 writes a second, half
-  /// of all writes would have to wait.
-  package var pushSpacing: Duration = .milliseconds(1)
-  /// The minimum time from one round of pushes to a repeat of the same stamp.
-  package var pushInterval: Duration = .milliseconds(10)
   /// Pushes a second in the long run: enough for the first rounds of 200 writes a second, spread over the cluster. The
   /// rate limits a storm of writes to 130 KB/s per node.
   ///
@@ -183,19 +176,16 @@ package struct Settings: Equatable, Sendable {
   /// Pushes that may go out at once after a quiet time: twenty changes with all their rounds, or four writes by direct
   /// mail in a cluster of `smallCluster` members. It also covers the largest mail, with three copies for each member.
   package var pushBurst = 260
-  /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
-  /// repeat helps only one time in fifty, but a write whose first round is late may be overwritten unseen.
-  package var pushReserve = 60
   /// Pushes of news about members: this many a second, and a burst of `newsBurst` after a quiet time, which is enough
   /// for one death with all its rounds. If more members change, each datagram carries more of them (see `RumourPush`).
   /// At a rate of 50, these datagrams alone would keep two cores busy in a cluster of 500 nodes.
   package var newsRate = 20
-  package var newsBurst = 48
+  package static let newsBurst = 48
   /// Single datagrams to members that sent an older stamp or an older claim: this many a second, and a burst of
   /// `replyBurst` after a quiet time. An eighth of `pushRate` is enough: a reply helps only one member, and during a
   /// stream of writes the next push reaches that member just as soon.
-  package var replyRate = 100
-  package var replyBurst = 60
+  package static let replyRate = 100
+  package static let replyBurst = 60
   /// How often to notify over HTTP. Notifies are a fallback for UDP (see `NotifyTicker`).
   package var notifyInterval: Duration = .seconds(2)
   /// How many members each notify goes to.
@@ -205,19 +195,8 @@ package struct Settings: Equatable, Sendable {
 
   /// How long digests must differ before we act on it. Shorter differences are rumours still on their way.
   package var mismatchGrace: Duration = .seconds(2)
-  /// The minimum time between two pulls.
-  package var pullInterval: Duration = .seconds(1)
   /// The longest wait between pulls. Each useless pull doubles the wait, in case two lists cannot converge.
   package var pullBackoff: Duration = .seconds(60)
-  /// How long we wait for a page before we request it again.
-  package var pageTimeout: Duration = .milliseconds(200)
-  /// How many times we request one page before we ask another peer.
-  package var pageTries = 3
-
-  /// How long datagrams stay small after a large page was lost and a small one arrived. If the path really drops large
-  /// datagrams, we lose one pull each time this period ends. If the page was lost by chance, long lists needlessly take
-  /// three times the packets until then.
-  package var smallPathLifetime: Duration = .seconds(60)
 
   // MARK: Joining, rejoining, forgetting
 
@@ -246,7 +225,7 @@ package struct Settings: Equatable, Sendable {
   /// are acknowledged. The rate can be high: these newcomers have proven their addresses, an ack is no larger than its
   /// ping, and each takes only microseconds. At a rate of 100, a thousand nodes that start with one seed would take ten
   /// seconds longer to learn of each other.
-  package var newcomerRate = 1000
+  package static let newcomerRate = 1000
   /// How late a call of `Node.handle` must be to count as a stall of this process. Schedulers of busy machines stay
   /// below 100 ms.
   package var stallThreshold: Duration = .milliseconds(200)
@@ -272,8 +251,6 @@ package struct Settings: Equatable, Sendable {
   package var maximumCopyWaits = 8192
   /// How many writes may wait at once; we ask further clients to try again.
   package var maximumWaitingWrites = 1024
-  /// How many members must confirm that we leave.
-  package var leaveConfirmations = 3
   /// How long we announce that we leave, if too few confirm it.
   package var leaveTimeout: Duration = .seconds(1)
 
@@ -283,8 +260,6 @@ package struct Settings: Equatable, Sendable {
   package var reportInterval: Duration = .seconds(5)
   /// The minimum time between reports that are caused by changes.
   package var reportSpacing: Duration = .seconds(1)
-  /// The maximum number of members that a report lists in full; above that, it lists only those that changed.
-  package var reportedMembers = 32
 
   /// The release date in microseconds since 1970 (2026-11-21): the earliest time that a correct clock can show.
   package var released: UInt64 = 1_795_219_200_000_000

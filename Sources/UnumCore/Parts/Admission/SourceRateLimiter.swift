@@ -41,13 +41,13 @@ struct SourceRateLimiter: Equatable, Sendable {
     unknown = FairShareLimiter(perSecond: rate, key: key.derived(for: 2), at: now)
     challenges = FairShareLimiter(perSecond: settings.challengeRate, key: key.derived(for: 3), at: now)
     // Limit proven sources too, because one machine can acknowledge challenges on thousands of ports.
-    proven = FairShareLimiter(perSecond: settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
+    proven = FairShareLimiter(perSecond: Settings.newcomerRate, openRate: rate, key: key.derived(for: 4), at: now)
     let hintRate = rate / SourceRateLimiter.hintRateDivisor
     // Nearly twice the usual burst, so that one member may mention two pages of addresses.
     let hintBurst = rate * 9 / 5
     hints = FairShareLimiter(perSecond: hintRate, burst: hintBurst, key: key.derived(for: 5), at: now)
     incompatible = FairShareLimiter(perSecond: rate, key: key.derived(for: 6), at: now)
-    pings = FairShareLimiter(perSecond: settings.newcomerRate, key: key.derived(for: 7), at: now)
+    pings = FairShareLimiter(perSecond: Settings.newcomerRate, key: key.derived(for: 7), at: now)
   }
 
   /// Whether to process a datagram from this address. Each known address has its own share, and so has each unknown

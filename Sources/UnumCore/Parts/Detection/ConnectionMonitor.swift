@@ -235,7 +235,7 @@ struct ConnectionMonitor: Equatable, Sendable {
       // The next step may be the accusation, so the ack gets its full time.
       inquiry.deadline = context.time + inquiry.ackTimeout
     } else {
-      inquiry.deadline = context.time + context.settings.evidenceInterval
+      inquiry.deadline = context.time + Settings.evidenceInterval
     }
   }
 }

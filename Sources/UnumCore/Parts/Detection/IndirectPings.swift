@@ -22,6 +22,9 @@ struct IndirectPings: Equatable, Sendable {
   private var relays: [Relay] = []
   private var lastRelayNumber: UInt64 = 0
 
+  /// The share of the requester's deadline after which a helper sends a nack (Lifeguard, section IV.A).
+  static let nackShare = 0.8
+
   /// When the next nack is due.
   var deadline: Instant { relays.reduce(.distantFuture) { min($0, $1.nackAt) } }
 
@@ -47,7 +50,7 @@ struct IndirectPings: Equatable, Sendable {
 
     lastRelayNumber += 1
     outbox.send(Outgoing(body: .ping(target: target), destination: target, purpose: .relay(lastRelayNumber)))
-    let nackDelay = Duration.milliseconds(timeoutMilliseconds).scaled(by: context.settings.nackShare)
+    let nackDelay = Duration.milliseconds(timeoutMilliseconds).scaled(by: IndirectPings.nackShare)
     let relay = Relay(
       number: lastRelayNumber, target: target, requester: requester, requestNonce: nonce,
       nackAt: context.time + nackDelay,

@@ -155,7 +155,7 @@ struct Suspicion: Equatable, Sendable {
     // enough of them to rule out packet loss.
     let pingsToDeclareDeath = mayExpireSoon ? settings.pingsBeforeDeath : pingsNeeded
     let mayBeLastPing = missedPings + 1 >= pingsToDeclareDeath
-    return mayBeLastPing ? evidenceTimeout : settings.evidenceInterval
+    return mayBeLastPing ? evidenceTimeout : Settings.evidenceInterval
   }
 
   /// Records the suspect's ack: whatever others say, it was alive a round trip ago.

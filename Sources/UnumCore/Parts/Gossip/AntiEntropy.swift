@@ -48,6 +48,13 @@ struct AntiEntropy: Equatable, Sendable {
     }
   }
 
+  /// The minimum time between two pulls.
+  private static let pullInterval: Duration = .seconds(1)
+  /// How long we wait for a page before we request it again.
+  private static let pageTimeout: Duration = .milliseconds(200)
+  /// How many times we request one page before we ask another peer.
+  private static let pageTries = 3
+
   private var difference: Difference?
   /// The earliest time for the next pull.
   private(set) var notBefore: Instant
@@ -86,7 +93,7 @@ struct AntiEntropy: Equatable, Sendable {
 
   /// The time from a pull that changed our list to the next pull.
   private func interval(at now: Instant, _ settings: Settings) -> Duration {
-    adjustedWait(settings.pullInterval, at: now)
+    adjustedWait(AntiEntropy.pullInterval, at: now)
   }
 
   /// A wait that is shorter for a new node, and longer in a large cluster.
@@ -144,7 +151,7 @@ struct AntiEntropy: Equatable, Sendable {
       if context.isActive(peer) { outbox.ask(.ping(target: peer), peer, for: .comparison) }
     }
     guard let current = pull, current.deadline <= context.time else { return }
-    if current.tries < context.settings.pageTries {
+    if current.tries < AntiEntropy.pageTries {
       requestPage(
         from: current.peer, after: current.after, tries: current.tries + 1, peersLeft: current.peersLeft, context,
         into: &outbox)
@@ -168,7 +175,7 @@ struct AntiEntropy: Equatable, Sendable {
     if didChangeList { current.didChangeList = true }
     current.pages += 1
     pull = current
-    pathMTU.pageReceived(afterTries: current.tries, at: context.time, settings)
+    pathMTU.pageReceived(afterTries: current.tries, at: context.time)
     // Limit the number of pages, and require progress from each, or an attacker could keep us pulling for ever.
     let maximumPages = settings.maximumMembers / AntiEntropy.minimumRecordsPerPage
     let mayContinue = current.pages < maximumPages && current.makesProgress(endingAt: lastAddress)
@@ -302,7 +309,7 @@ struct AntiEntropy: Equatable, Sendable {
     into outbox: inout Outbox
   ) {
     let multiplier = if let member = context.members[peer] { context.timeoutMultiplier(for: member) } else { 1.0 }
-    let timeout = AntiEntropy.scale(context.settings.pageTimeout, by: multiplier)
+    let timeout = AntiEntropy.scale(AntiEntropy.pageTimeout, by: multiplier)
     lastPullNumber += 1
     pull = Pull(
       peer: peer, after: after, number: lastPullNumber, tries: tries, peersLeft: peersLeft,

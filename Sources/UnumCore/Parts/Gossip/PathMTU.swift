@@ -15,6 +15,11 @@ struct PathMTU: Equatable, Sendable {
   /// Until this time all datagrams are small.
   private var smallUntil: Instant
 
+  /// How long datagrams stay small after a large page was lost and a small one arrived. If the path really drops large
+  /// datagrams, we lose one pull each time this period ends. If the page was lost by chance, long lists needlessly take
+  /// three times the packets until then.
+  private static let smallPathLifetime: Duration = .seconds(60)
+
   init(at now: Instant) { smallUntil = now }
 
   /// The size limit of a datagram that is not critical.
@@ -28,8 +33,8 @@ struct PathMTU: Equatable, Sendable {
 
   /// Records a page that arrived after this many tries. If it took a retry, which is small, we assume that the first
   /// try was too large.
-  mutating func pageReceived(afterTries tries: Int, at now: Instant, _ settings: Settings) {
-    if tries > 1 { smallUntil = now + settings.smallPathLifetime }
+  mutating func pageReceived(afterTries tries: Int, at now: Instant) {
+    if tries > 1 { smallUntil = now + PathMTU.smallPathLifetime }
   }
 
   /// How many bucket digests a pull of this size carries. A small pull has 32, to leave room for the longest header.

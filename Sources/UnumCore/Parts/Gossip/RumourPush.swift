@@ -22,7 +22,7 @@ struct RumourPush: Equatable, Sendable {
   init(at now: Instant, _ settings: Settings) {
     firstRoundAt = now - RumourPush.largeClusterSpacing
     lastNewcomerAt = now - RumourPush.burstGap
-    tokens = TokenBucket(perSecond: settings.newsRate, burst: settings.newsBurst, at: now)
+    tokens = TokenBucket(perSecond: settings.newsRate, burst: Settings.newsBurst, at: now)
     churnTokens = TokenBucket(perSecond: RumourPush.churnRate, burst: RumourPush.churnBurst, at: now)
   }
 
@@ -66,11 +66,11 @@ struct RumourPush: Equatable, Sendable {
     let now = context.time
     let settings = context.settings
     if unpushedCount > 0 {
-      let spacing = context.isLarge ? RumourPush.largeClusterSpacing : settings.pushSpacing
+      let spacing = context.isLarge ? RumourPush.largeClusterSpacing : StampPush.firstRoundSpacing
       let allowedAt = tokens.whenAvailable(settings.fanout, at: now)
       deadline = max(firstRoundAt + spacing, allowedAt)
     } else if rounds < settings.pushes.count, !context.isLarge {
-      let reserve = settings.newsBurst / 2
+      let reserve = Settings.newsBurst / 2
       let allowedAt = tokens.whenAvailable(settings.fanout + reserve, at: now)
       deadline = max(firstRoundAt + settings.pushes[rounds], allowedAt)
     } else {

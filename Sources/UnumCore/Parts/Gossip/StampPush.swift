@@ -64,11 +64,21 @@ struct StampPush: Equatable, Sendable {
   private var tokens: TokenBucket
   private var replyTokens: TokenBucket
 
+  /// The minimum time from one round of pushes to the first round of a newer stamp. Of several stamps in that time,
+  /// only the newest is sent. It is about a datagram's latency. With a spacing of 10 ms and 200 writes a second, half
+  /// of all writes would have to wait.
+  static let firstRoundSpacing: Duration = .milliseconds(1)
+  /// The minimum time from one round of pushes to a repeat of the same stamp.
+  private static let repeatSpacing: Duration = .milliseconds(10)
+  /// The pushes that are reserved for the first rounds of newer stamps, and that repeats may not use: fifteen rounds. A
+  /// repeat helps only one time in fifty, but a write whose first round is late may be overwritten unseen.
+  private static let firstRoundReserve = 60
+
   init(at now: Instant, _ settings: Settings) {
     changedAt = now - StampPush.streamGap
-    lastRoundAt = now - settings.pushInterval
+    lastRoundAt = now - StampPush.repeatSpacing
     tokens = TokenBucket(perSecond: settings.pushRate, burst: settings.pushBurst, at: now)
-    replyTokens = TokenBucket(perSecond: settings.replyRate, burst: settings.replyBurst, at: now)
+    replyTokens = TokenBucket(perSecond: Settings.replyRate, burst: Settings.replyBurst, at: now)
   }
 
   private var isFirstRound: Bool { round == 0 }
@@ -120,7 +130,7 @@ struct StampPush: Equatable, Sendable {
   /// Starts the first round of our own write. The round is empty if it has to wait for the rate limit.
   private mutating func beginDirectMail(_ write: TaggedStamp, _ context: Context) -> Round {
     let receivers = StampPush.mailReceivers(of: write, context)
-    guard takeTokensOrPostpone(receivers.count, at: context.time, context.settings) else { return Round() }
+    guard takeTokensOrPostpone(receivers.count, at: context.time) else { return Round() }
     lastRoundAt = context.time
     cause = .directMail
     round = 1
@@ -140,7 +150,7 @@ struct StampPush: Equatable, Sendable {
 
   /// Starts the round that is due, with this many pushes. Returns false when it has to wait for the rate limit.
   mutating func begin(_ pushes: Int, at now: Instant, _ settings: Settings) -> Bool {
-    guard takeTokensOrPostpone(pushes, at: now, settings) else { return false }
+    guard takeTokensOrPostpone(pushes, at: now) else { return false }
     lastRoundAt = now
     if isFirstRound, isStreaming {
       // Skip to the last repeat.
@@ -154,8 +164,8 @@ struct StampPush: Equatable, Sendable {
 
   /// Takes the tokens for the round that is due. If there are too few, postpones the round and returns false. No round
   /// waits forever, because a full bucket satisfies any request.
-  private mutating func takeTokensOrPostpone(_ count: Int, at now: Instant, _ settings: Settings) -> Bool {
-    let reserve = isFirstRound ? 0 : settings.pushReserve
+  private mutating func takeTokensOrPostpone(_ count: Int, at now: Instant) -> Bool {
+    let reserve = isFirstRound ? 0 : StampPush.firstRoundReserve
     if tokens.take(count, leaving: reserve, at: now) { return true }
     deadline = tokens.whenAvailable(count + reserve, at: now)
     return false
@@ -166,7 +176,7 @@ struct StampPush: Equatable, Sendable {
       deadline = .distantFuture
       return
     }
-    let spacing = isFirstRound ? settings.pushSpacing : settings.pushInterval
+    let spacing = isFirstRound ? StampPush.firstRoundSpacing : StampPush.repeatSpacing
     deadline = max(changedAt + settings.pushes[round], lastRoundAt + spacing)
   }
 

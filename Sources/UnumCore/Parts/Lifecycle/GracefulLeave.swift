@@ -9,6 +9,9 @@ struct GracefulLeave: Equatable, Sendable {
   private var giveUpAt = Instant.distantFuture
   private var announceAt = Instant.distantFuture
 
+  /// How many members must confirm that we leave.
+  private static let requiredConfirmations = 3
+
   /// When the next announcement or the end is due. The end is due at once if enough members have confirmed.
   func deadline(_ context: Context) -> Instant {
     guard isUnderWay, !isOver else { return .distantFuture }
@@ -36,7 +39,7 @@ struct GracefulLeave: Equatable, Sendable {
     guard announceAt <= context.time else { return }
     announceAt = context.time + GracefulLeave.interval
     let informed = confirmed + [context.localAddress]
-    let peers = context.members.random(context.settings.leaveConfirmations + 1, using: &generator) {
+    let peers = context.members.random(GracefulLeave.requiredConfirmations + 1, using: &generator) {
       $0.state == .alive && $0.isReached && !informed.contains($0.address)
     }
     for peer in peers {
@@ -48,7 +51,7 @@ struct GracefulLeave: Equatable, Sendable {
 
   /// Whether enough members know. We are no longer active in our own list, so `activeCount` counts the others.
   private func isConfirmed(_ context: Context) -> Bool {
-    confirmed.count >= min(context.settings.leaveConfirmations, context.members.activeCount)
+    confirmed.count >= min(GracefulLeave.requiredConfirmations, context.members.activeCount)
   }
 
   /// The time between two announcements: several round trips of a LAN; ten announcements fit in before we give up.

@@ -73,8 +73,8 @@ struct TrafficRule {
   private func baseAllowance(members: Int) -> Int {
     func maximumPerSecond(every interval: Duration) -> Int { Int(1_000_000 / max(interval.microseconds, 1)) + 2 }
     let pushes = settings.pushRate + settings.pushBurst
-    let replies = settings.replyRate + settings.replyBurst
-    let news = settings.newsRate + settings.newsBurst
+    let replies = Settings.replyRate + Settings.replyBurst
+    let news = settings.newsRate + Settings.newsBurst
     // `allowancePerRequest` covers the verifying pings that a request causes. These are the others.
     let verifyingPings = 4 * settings.unverifiedPeerRate
     // A node contacts a seed up to 11 times in a second, each time at up to 16 addresses (see `SeedAddresses`).

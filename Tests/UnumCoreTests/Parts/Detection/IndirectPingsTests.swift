@@ -86,7 +86,7 @@ struct IndirectPingsTests {
         #expect(dropReason == nil)
       }
       let shorterDeadlineMicroseconds = 100_000.0
-      let nackDelay = Int64(shorterDeadlineMicroseconds * context.settings.nackShare)
+      let nackDelay = Int64(shorterDeadlineMicroseconds * IndirectPings.nackShare)
       #expect(relays.deadline == start + .microseconds(nackDelay))
     }
   }

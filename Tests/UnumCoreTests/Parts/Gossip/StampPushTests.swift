@@ -305,7 +305,7 @@ struct StampPushTests {
 
     var responses = 0
     for _ in 0..<1_000 { responses += fixture.receive(from: Peer(3)).sent(.gossip).count }
-    #expect(responses == Settings().replyBurst)
+    #expect(responses == Settings.replyBurst)
 
     let afterWrite = fixture.requestSet(8, id: 2)
     #expect(afterWrite.sent(.gossip).count == 4)
