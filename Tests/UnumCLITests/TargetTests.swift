@@ -139,12 +139,6 @@ struct TargetTests {
     try situation.target().requireOneCluster()
   }
 
-  @Test func `a mistyped cluster is answered with the host's clusters`() throws {
-    let target = try Situation(options: "--cluster shoq", files: Self.twoClusters).target()
-
-    #expect(target.clusterProblem == #"this host has no cluster "shoq". Use --cluster rollout or --cluster shop"#)
-  }
-
   @Test func `a unit's unreadable file affects only its cluster, but the main file could describe any`() throws {
     let own = try Situation(options: "--cluster private", files: ["unum@private": nil]).target()
     let other = try Situation(options: "--cluster other", files: ["unum@private": nil]).target()

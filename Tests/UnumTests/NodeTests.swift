@@ -227,7 +227,7 @@ import UnumCore
     }
     let readiness = await one.node.readinessUpdates.first { $0 != .starting }
     #expect(readiness == .unready)
-    #expect(one.node.readinessReason.contains("has met 1 of the 2 nodes"))
+    #expect(one.node.state.description.contains("has met 1 of the 2 nodes"))
 
     // Writes and reads are refused. The error lists the options with which a write would have been accepted.
     let timed = Write.Change.setTimed(1, for: .seconds(60), then: nil)

@@ -161,9 +161,6 @@ extension UnumNode {
   /// Whether the node's value can be trusted now.
   public var readiness: Readiness { state.readiness }
 
-  /// The reason for ``readiness``, for people: "it has met 1 of the 2 nodes that are a majority".
-  public var readinessReason: String { state.description }
-
   /// The current readiness, and then the newest after each change. The sequence ends as ``updates`` does.
   public var readinessUpdates: Updates<Readiness> { Updates(of: .readiness, in: published) { $0.node.readiness } }
 

@@ -1,8 +1,4 @@
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
+import UnumText
 
 /// A JSON object that the program prints and never reads, and so needs no type of its own. A nil value is `null`.
 struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
@@ -26,13 +22,7 @@ struct JSONObject: Encodable, ExpressibleByDictionaryLiteral {
   }
 
   /// The object as one line with sorted keys, so that the same figures are always the same bytes.
-  var text: String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    // Encoding fails only for an infinite number or NaN, and we have none.
-    guard let data = try? encoder.encode(self) else { return "null" }
-    return String(decoding: data, as: UTF8.self)
-  }
+  var text: String { JSON.text(self, keepsNames: true) }
 }
 
 extension Double {

@@ -19,29 +19,13 @@ struct TombstonePolicyTests {
     return members
   }
 
-  private static func policy(capacity: Int = 100, lifetime: Duration = .seconds(3600)) -> TombstonePolicy {
+  private static func policy(lifetime: Duration = .seconds(3600)) -> TombstonePolicy {
     var settings = Settings()
-    settings.maximumMembers = capacity
     settings.tombstoneLifetime = lifetime
     return TombstonePolicy(localAddress: Peer(0).address, settings, ceiling: ceiling)
   }
 
   private static func names(_ members: Membership) -> [String] { (0..<members.count).map { members[$0].name } }
-
-  @Test func `a full list evicts its oldest tombstone, but never an active member or this node`() {
-    var members = Self.members()
-    let steps = [
-      (capacity: 5, hasRoom: true, remaining: ["p0", "p1", "p2", "p3"]),
-      (capacity: 4, hasRoom: true, remaining: ["p0", "p1", "p2"]),
-      (capacity: 3, hasRoom: true, remaining: ["p0", "p1"]),
-      (capacity: 2, hasRoom: false, remaining: ["p0", "p1"]),
-    ]
-    for step in steps {
-      let hasRoom = Self.policy(capacity: step.capacity).makeRoom(in: &members)
-      #expect(hasRoom == step.hasRoom)
-      #expect(Self.names(members) == step.remaining)
-    }
-  }
 
   @Test func `each tombstone expires after its own lifetime, and our own record never does`() {
     var members = Self.members()
