@@ -104,17 +104,6 @@ import UnumText
       ])
   }
 
-  @Test func `the reporter decides the client's cluster`() async throws {
-    let first = try await FakeNode(Self.reply(Self.report(of: Self.stranger, cluster: "other")))
-    let sound = try await soundNode()
-    let client = try client(first.address, sound.address)
-
-    _ = try await client.status()
-
-    #expect(client.cluster == FakeNode.cluster)
-    withExtendedLifetime((first, sound)) {}
-  }
-
   @Test func `a member with a quorum gives the report, although another has an alarm`() async throws {
     let alarm = Alarm(.noQuorum, "n2 reaches no voter")
     let follower = try await FakeNode(Self.reply(Self.report(of: Self.n2, listing: [Self.n1], alarms: [alarm])))

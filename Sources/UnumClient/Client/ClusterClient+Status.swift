@@ -25,7 +25,6 @@ extension ClusterClient {
         var request = ClientRequest("status", cluster: answer.cluster)
         request.timeout = transport.timeout + answer.pollTime
         let report: ClusterStatus = try await transport.send(request, to: node).decoded()
-        table.withLockedValue { $0.adopt(answer.cluster) }
         return survey.status(from: report)
       } catch {
         survey.record(error, of: node)
