@@ -24,9 +24,9 @@ struct MemberClientTests {
     let client = try ClusterClient(configuration: configuration, logger: Logger(label: ""))
     let member = Member(name: "example.com", address: Address(ipv4: 0x0A00_0002, port: 7946), httpPort: 8080)
 
-    let memberClients = member.clients(like: client, securePort: 8443)
+    let memberClients = member.clients(through: client, securePort: 8443)
 
-    #expect(memberClients.flatMap(\.addresses) == ["https://10.0.0.2:8443"])
+    #expect(memberClients.map(\.address) == ["https://10.0.0.2:8443"])
   }
 
   @Test func `a node's chain forbids asking members in cleartext, even if it has no root`() throws {
@@ -35,7 +35,7 @@ struct MemberClientTests {
     try client.replaceAuthorities(withNodeChain: issuedCertificate)
     let member = Member(name: "n2", address: Address(ipv4: 0x0A00_0002, port: 7946), httpPort: 8080)
 
-    let memberClients = member.clients(like: client, securePort: nil)
+    let memberClients = member.clients(through: client, securePort: nil)
 
     #expect(memberClients.isEmpty)
   }

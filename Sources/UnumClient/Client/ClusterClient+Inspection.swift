@@ -1,4 +1,4 @@
-// Members, history and health of a node, for operators and their tools.
+// The members and the health of a node, for operators and their tools.
 //
 // If no node is ready, these calls use one that is not, because operators need them to find out what is wrong.
 
@@ -41,12 +41,6 @@ extension ClusterClient {
     var query: [String: String] = [:]
     if showsAll { query["all"] = "" }
     return try await page("members", query: query, as: format).text
-  }
-
-  /// The last values that the best node has held, and who wrote them. It needs the scope `admin` where
-  /// there are tokens, and throws as ``members()`` does.
-  package func history(as format: Format) async throws(StoreError) -> String {
-    try await page("history", as: format).text
   }
 
   /// Checks that some node is ready, and returns that node's one-line response to `/readyz`.

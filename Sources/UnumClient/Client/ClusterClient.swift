@@ -127,23 +127,6 @@ public final class ClusterClient: ValueStore, Service {
     logger = other.logger
   }
 
-  /// A client of a listed member, with the token, the TLS settings and the connections of another client.
-  ///
-  /// A program other than Unum may be listening on the member's port. So without TLS, the token is sent only after a
-  /// node has asked for it.
-  /// - Parameters:
-  ///   - address: the node's address, in any form of ``addresses``.
-  ///   - ip: the IP address of the node's host, in place of a look-up.
-  ///   - other: the client to share with.
-  package convenience init(of address: String, at ip: String? = nil, like other: ClusterClient) throws(StoreError) {
-    var node = try Endpoint(address)
-    node.withholdsToken = !node.isSecure
-    if let ip, let host = node.hostToResolve {
-      node = node.pinned(to: ip, with: other.transport.connections.pinning(host, to: ip))
-    }
-    self.init(of: node, like: other)
-  }
-
   /// Keeps ``current`` fresh until a graceful shutdown or the task's cancellation, and then closes all connections.
   ///
   /// It keeps running through outages and refused tokens, also at its start, and logs a warning about them. A service
@@ -152,15 +135,6 @@ public final class ClusterClient: ValueStore, Service {
     hasStarted.withLockedValue { $0 = true }
     await followValue()
     await transport.connections.close()
-  }
-
-  /// A client for each node behind the addresses, to ask them one by one.
-  /// - Throws: as ``chooseCluster()`` does.
-  package func clientsOfEachNode() async throws(StoreError) -> [ClusterClient] {
-    let nodes = await resolver.settledNodes()
-    // Otherwise the quickest node would decide.
-    if nodes.count > 1 { try await chooseCluster() }
-    return nodes.map { ClusterClient(of: $0, like: self) }
   }
 
   /// Waits for first look-ups, and returns a failure for each name that has no IP address.

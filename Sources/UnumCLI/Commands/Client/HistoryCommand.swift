@@ -30,7 +30,7 @@ struct HistoryCommand: AsyncParsableCommand {
     try await trust.withClient(addresses) { client in
       let members = try await client.members()
       var responses = try await askNamedNodes(of: client)
-      let missing = await askMembers(members.filter(\.isActive), like: client, into: &responses)
+      let missing = await askMembers(members.filter(\.isActive), through: client, into: &responses)
       let failure = report(missing, responses, hasToken: client.hasToken)
       warnAboutInactive(among: members, responses)
       let entries = HistoryEntry.merged(responses.histories.values.flatMap(\.entries))
@@ -46,31 +46,29 @@ struct HistoryCommand: AsyncParsableCommand {
 
   /// Asks the nodes that the user has named. Throws if all of them refuse, because the other members would too.
   private func askNamedNodes(of client: ClusterClient) async throws -> Responses {
-    let nodes = try await client.clientsOfEachNode()
+    let nodes = await client.eachNode()
     let responses = await ask(nodes)
-    let errors = responses.errors(of: nodes)
-    guard responses.histories.isEmpty, let firstError = errors.first else { return responses }
-    let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
-    throw failures.isEmpty ? firstError : StoreError(afterAll: failures)
+    guard !responses.histories.isEmpty else { throw StoreError(afterAll: responses.failures(of: nodes)) }
+    return responses
   }
 
   /// A member, and the clients that may reach it, the most likely first.
   private struct Target {
     let member: Member
-    let clients: [ClusterClient]
+    let clients: [NodeClient]
   }
 
   /// Asks the members whose history is missing, and returns those whose history is still missing afterwards.
-  private func askMembers(_ members: [Member], like client: ClusterClient, into responses: inout Responses) async
+  private func askMembers(_ members: [Member], through client: ClusterClient, into responses: inout Responses) async
     -> [Target]
   {
     let securePort = responses.histories.values.compactMap(\.httpsPort).min()
-    var missing = members.map { Target(member: $0, clients: $0.clients(like: client, securePort: securePort)) }
+    var missing = members.map { Target(member: $0, clients: $0.clients(through: client, securePort: securePort)) }
     missing.removeAll { responses.hasHistory(of: $0.member) }
     let attemptCount = missing.map(\.clients.count).max() ?? 0
     for attempt in 0..<attemptCount {
       // A member's clients differ only in the host's name, so after a timeout the others would time out too.
-      let responsive = missing.filter { !responses.hasTimeout(at: $0.clients) }
+      let responsive = missing.filter { !responses.failures(of: $0.clients).contains(where: \.isTimeout) }
       let clients = responsive.compactMap { $0.clients.dropFirst(attempt).first }
       responses = await ask(clients, adding: responses)
       missing.removeAll { responses.hasHistory(of: $0.member) }
@@ -83,19 +81,18 @@ struct HistoryCommand: AsyncParsableCommand {
     case noHTTP, noSafeAddress, tokenNeeded, tokenRefused
     case failed(String)
 
-    /// `errors` is empty if the member was never asked, because we knew no safe way to reach it.
-    init(of member: Member, errors: [any Error], hasToken: Bool) {
-      let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
-      let foundNoServer = failures.count { $0.cause == .nobodyListens } == errors.count
+    /// `failures` is empty if the member was never asked, because we knew no safe way to reach it.
+    init(of member: Member, failures: [NodeError], hasToken: Bool) {
+      let foundNoServer = failures.allSatisfy { $0.cause == .nobodyListens }
       let isDenied = failures.contains { $0.verdict == .denied && $0.reason != .tlsNeeded }
       if member.httpPort == nil, foundNoServer {
         self = .noHTTP
       } else if isDenied {
         self = hasToken ? .tokenRefused : .tokenNeeded
-      } else if let error = errors.first {
+      } else if let firstFailure = failures.first {
         // The names were guesses, so any other failure says more than a certificate for another name.
-        let failure = failures.first { $0.cause != .certificate(.otherName) } ?? failures.first
-        self = .failed(failure?.description ?? "\(error)")
+        let failure = failures.first { $0.cause != .certificate(.otherName) } ?? firstFailure
+        self = .failed(failure.description)
       } else {
         self = .noSafeAddress
       }
@@ -117,14 +114,13 @@ struct HistoryCommand: AsyncParsableCommand {
   /// - Returns: the command's failure; nil if only members without HTTP are missing, such as nodes in applications.
   private func report(_ missing: [Target], _ responses: Responses, hasToken: Bool) -> CommandError? {
     let targetsByGap = Dictionary(grouping: missing) { target in
-      Gap(of: target.member, errors: responses.errors(of: target.clients), hasToken: hasToken)
+      Gap(of: target.member, failures: responses.failures(of: target.clients), hasToken: hasToken)
     }
     let messages = targetsByGap.map { gap, targets in gap.message(about: UntrustedText.list(targets.map(\.member.name)))
     }
     for message in messages.sorted() { Terminal.printError(message) }
     guard targetsByGap.keys.contains(where: { $0 != .noHTTP }) else { return nil }
-    let errors = responses.errors(of: missing.flatMap(\.clients))
-    let failures = errors.compactMap { ($0 as? StoreError)?.failures.last }
+    let failures = responses.failures(of: missing.flatMap(\.clients))
     let detail = messages.sorted().joined(separator: "; ")
     return CommandError(exitCode: .failure, reason: "incomplete", detail: detail, failures: failures)
   }
@@ -139,32 +135,27 @@ struct HistoryCommand: AsyncParsableCommand {
       "warning: the history lacks who wrote on dead or stopped members: \(UntrustedText.list(absent))")
   }
 
-  /// Histories by their node's gossip address, and errors by the address that was asked.
+  /// Histories by their node's gossip address, and failures by the address that was asked.
   private struct Responses {
     var histories: [String: NodeHistory] = [:]
-    var errors: [String: any Error] = [:]
+    var failures: [String: NodeError] = [:]
 
     func hasHistory(of member: Member) -> Bool { histories[member.address.description] != nil }
 
-    func hasTimeout(at nodes: [ClusterClient]) -> Bool {
-      let failures = errors(of: nodes).compactMap { ($0 as? StoreError)?.failures.last }
-      return failures.contains(where: \.isTimeout)
-    }
-
-    func errors(of nodes: [ClusterClient]) -> [any Error] { nodes.compactMap { errors[$0.addresses[0]] } }
+    func failures(of nodes: [NodeClient]) -> [NodeError] { nodes.compactMap { failures[$0.address] } }
   }
 
-  private func ask(_ nodes: [ClusterClient], adding earlier: Responses = Responses()) async -> Responses {
+  private func ask(_ nodes: [NodeClient], adding earlier: Responses = Responses()) async -> Responses {
     var responses = earlier
     for start in stride(from: 0, to: nodes.count, by: Self.batchSize) {
-      await withTaskGroup(of: (String, Result<NodeHistory, any Error>).self) { tasks in
+      await withTaskGroup(of: Result<NodeHistory, NodeError>.self) { tasks in
         for node in nodes[start...].prefix(Self.batchSize) {
-          tasks.addTask { (node.addresses[0], await history(at: node)) }
+          tasks.addTask { await history(at: node) }
         }
-        for await (address, result) in tasks {
+        for await result in tasks {
           switch result {
           case .success(let history): responses.histories[history.address] = history
-          case .failure(let error): responses.errors[address] = error
+          case .failure(let failure): responses.failures[failure.address] = failure
           }
         }
       }
@@ -172,17 +163,9 @@ struct HistoryCommand: AsyncParsableCommand {
     return responses
   }
 
-  private struct UnreadableHistoryError: Error, CustomStringConvertible {
-    let description: String
-  }
-
-  private func history(at node: ClusterClient) async -> Result<NodeHistory, any Error> {
+  private func history(at node: NodeClient) async -> Result<NodeHistory, NodeError> {
     do {
-      let text = try await node.history(as: .json)
-      guard let history = JSON.value(NodeHistory.self, from: text) else {
-        return .failure(UnreadableHistoryError(description: "the answer of \(node.addresses[0]) is not a history"))
-      }
-      return .success(history)
+      return .success(try await node.history(as: NodeHistory.self))
     } catch {
       return .failure(error)
     }
