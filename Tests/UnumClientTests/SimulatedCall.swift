@@ -43,7 +43,7 @@ struct SimulatedNode: CustomStringConvertible {
     .behind: refusal(503, "behind", by: .behind),
     .refusesRequest: refusal(400, "no_voters", by: .refusesRequest),
     .cutOffAndRefusesRequest: refusal(400, "no_voters", by: .cutOffAndRefusesRequest),
-    .losesResponse: .broken("the connection ended"),
+    .losesResponse: .truncated,
   ]
 
   private static func refusal(_ status: Int, _ reason: String, by behaviour: Behaviour) -> NodeError.Cause {

@@ -20,6 +20,16 @@ struct RouteErrorTests {
     #expect(documented.sorted() == ErrorReason.allCases.map { "\($0.status) \($0.rawValue)" }.sorted())
   }
 
+  @Test(arguments: ErrorReason.allCases)
+  func `a reason has the code of the same word, or else refused`(reason: ErrorReason) {
+    #expect(reason.code == StoreError.Code(rawValue: reason.rawValue) ?? .refused)
+  }
+
+  @Test(arguments: StoreError.Code.allCases)
+  func `a code has the reason of the same word, or else not_ready`(code: StoreError.Code) {
+    #expect(code.reason == ErrorReason(rawValue: code.rawValue) ?? .notReady)
+  }
+
   @Test(arguments: [
     (ErrorReason.behind, true), (.noQuorum, true), (.checkFailed, false), (.unknown, false), (.otherCluster, false),
   ])

@@ -96,9 +96,10 @@ struct AddressCheck: Sendable {
 
   private func fault(of failure: NodeError, besides report: ClusterStatus) -> Fault? {
     if let head = failure.head, head.cluster != report.cluster { return .otherCluster(address: node.name) }
-    if let refusal = failure.refusal, refusal.status == 401 {
-      if refusal.head.lacksToken { return .wantsToken(address: node.name, reporter: report.reporterName) }
-      return .refusesToken(address: node.name, reporter: report.reporterName)
+    switch failure.tokenFault {
+    case .missing: return .wantsToken(address: node.name, reporter: report.reporterName)
+    case .refused: return .refusesToken(address: node.name, reporter: report.reporterName)
+    case nil: break
     }
     let member = likelyMember(in: report)
     if failure.refusal == nil, report.saysIsAbsent(member?.name ?? node.shortHost) { return nil }

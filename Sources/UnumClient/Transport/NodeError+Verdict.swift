@@ -30,7 +30,7 @@ extension NodeError {
     case .refused(let refusal): return verdict(of: refusal)
     case .otherCluster: return .otherCluster
     case .unready, .cutOff: return .notReady
-    case .unresolved, .nobodyListens, .certificate, .silence, .notANode, .broken:
+    case .unresolved, .nobodyListens, .certificate, .silence, .notANode, .truncated, .broken:
       let mayHaveReachedNode = wasSent && proxyRefusal == nil
       return isWrite && mayHaveReachedNode ? .unknownOutcome : .unreachable
     }
@@ -55,6 +55,15 @@ extension NodeError {
     return isClientError && refusal.details?.reason != nil ? .wrongRequest : .unknownOutcome
   }
 
+  /// Why a node has answered 401.
+  enum TokenFault { case missing, refused }
+
+  /// Nil unless a node of our cluster has asked for a token. A node of another cluster does not look at the token.
+  var tokenFault: TokenFault? {
+    guard let refusal, refusal.status == 401 else { return nil }
+    return refusal.head.lacksToken ? .missing : .refused
+  }
+
   /// Whether a node has responded at this address, if only to refuse.
   package var isFromNode: Bool { head != nil }
   /// Whether a wrong address or a wrong cluster name could explain the failure.
@@ -68,11 +77,11 @@ extension NodeError {
     fileprivate let step: Step
     fileprivate var cause: Cause?
     fileprivate let reason: ErrorReason?
-    fileprivate let lacksToken: Bool
+    fileprivate let tokenFault: TokenFault?
   }
 
   package var signature: Signature {
-    var signature = Signature(address: address, step: step, reason: reason, lacksToken: head?.lacksToken == true)
+    var signature = Signature(address: address, step: step, reason: reason, tokenFault: tokenFault)
     if !isTimeout, refusal == nil { signature.cause = cause }
     return signature
   }

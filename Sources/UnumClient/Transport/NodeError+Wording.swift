@@ -24,9 +24,13 @@ extension NodeError: CustomStringConvertible {
     case .unready: "\(address) is not ready"
     case .cutOff: "\(address) is cut off from the majority"
     case .refused(let refusal): description(of: refusal)
-    case .broken(let message) where step != .response: "\(stepDescription) failed: \(message)"
-    case .broken(let message): "\(address): \(message)"
+    case .truncated: description(ofFault: "the connection ended before the answer was complete")
+    case .broken(let message): description(ofFault: message)
     }
+  }
+
+  private func description(ofFault message: String) -> String {
+    step == .response ? "\(address): \(message)" : "\(stepDescription) failed: \(message)"
   }
 
   /// The failed step and the address, as the subject of a sentence.
@@ -39,8 +43,10 @@ extension NodeError: CustomStringConvertible {
   }
 
   private func description(of refusal: NodeRefusal) -> String {
-    if refusal.status == 401 {
-      return refusal.head.lacksToken ? "\(address) wants a token" : "\(address) refused the token"
+    switch tokenFault {
+    case .missing: return "\(address) wants a token"
+    case .refused: return "\(address) refused the token"
+    case nil: break
     }
     let cause = refusal.details?.cause ?? refusal.detail
     if refusal.details?.node != nil { return cause }
@@ -61,11 +67,13 @@ extension NodeError: CustomStringConvertible {
     case .certificate where whileOthersServe: "Compare its TLS files with the other nodes'"
     case .certificate(.otherName): "Use a host name from the subjectAltName"
     case .certificate: "The --ca-file, or the ca.crt in --secrets-dir, must hold the CA's current root"
-    case .broken where step == .handshake: "Check the port against the node's --https"
+    case .broken where step == .handshake, .truncated where step == .handshake:
+      "Check the port against the node's --https"
     case .nobodyListens where whileOthersServe: "Check the port, and that no firewall rejects it"
     // The connection has opened, so a firewall is only a guess.
     case .silence where whileOthersServe && step != .connection: "Check that the node runs, and its log"
-    case .silence where whileOthersServe, .broken where whileOthersServe: "Check that the node runs, and the firewall"
+    case .silence where whileOthersServe, .broken where whileOthersServe, .truncated where whileOthersServe:
+      "Check that the node runs, and the firewall"
     case _ where whileOthersServe: "Check the address"
     default: "Check that the node runs, or give another node's address"
     }
@@ -101,7 +109,7 @@ extension [NodeError] {
     let wasRefused = contains { $0.isFromNode || $0.proxyRefusal != nil }
     var outcome: Explanation.Outcome = wasRefused ? .failed : .noResponse
     if isWrite { outcome = .notWritten }
-    let details = compactMap(\.refusal).filter { $0.status != 401 }.compactMap(\.details)
+    let details = filter { $0.tokenFault == nil }.compactMap(\.refusal?.details)
     let missingOptions = details.compactMap(\.missingOptions).first ?? []
     return Explanation(outcome, formatted, remedy: details.compactMap(\.remedy).first, missingOptions: missingOptions)
   }
@@ -129,7 +137,7 @@ extension NodeError {
     let beginsWithHost =
       switch cause {
       case .unresolved, .nobodyListens, .certificate, .silence: false
-      case .broken: step == .response
+      case .truncated, .broken: step == .response
       case .notANode, .otherCluster, .unready, .cutOff, .refused: true
       }
     return beginsWithHost ? text : text.prefix(1).uppercased() + text.dropFirst()

@@ -33,7 +33,9 @@ public struct NodeError: Error, Equatable {
     case cutOff
     /// The node responded with an error.
     case refused(NodeRefusal)
-    /// Any other failure, with its description, such as a truncated response.
+    /// The connection ended before the response was complete.
+    case truncated
+    /// Any other failure, with its description.
     case broken(String)
   }
 
@@ -60,8 +62,6 @@ public struct NodeError: Error, Equatable {
   private(set) var proxyRefusal: ProxyRefusal?
   /// What may be wrong with the address.
   package private(set) var hint: String?
-
-  private static let truncated = Cause.broken("the connection ended before the answer was complete")
 
   init(_ node: Endpoint, _ cause: Cause, head: NodeHeaders? = nil) {
     address = node.name
@@ -101,8 +101,8 @@ public struct NodeError: Error, Equatable {
       } else {
         self.init(node, .broken(code.description))
       }
-    case HTTPParserError.invalidEOFState: self.init(node, Self.truncated)
-    case let error as HTTPClientError where error == .remoteConnectionClosed: self.init(node, Self.truncated)
+    case HTTPParserError.invalidEOFState: self.init(node, .truncated)
+    case let error as HTTPClientError where error == .remoteConnectionClosed: self.init(node, .truncated)
     case is CancellationError: self.init(node, .broken(StoreError.cancelled.description))
     case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
     default:
@@ -117,8 +117,8 @@ public struct NodeError: Error, Equatable {
   mutating func addHint(about node: Endpoint) {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
-    case .broken: if cause == Self.truncated, !node.isSecure { hint = "if that port speaks TLS, use https://" }
-    case .unresolved, .certificate, .notANode, .otherCluster, .unready, .cutOff, .refused: break
+    case .truncated: if !node.isSecure { hint = "if that port speaks TLS, use https://" }
+    case .unresolved, .certificate, .notANode, .otherCluster, .unready, .cutOff, .refused, .broken: break
     }
   }
 

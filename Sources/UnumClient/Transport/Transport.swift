@@ -46,8 +46,7 @@ final class Transport: Sendable {
         if error.reason == .stalled, resends < Self.maximumResends, .now < deadline {
           // The node could not know that we still wait.
           resends += 1
-        } else if error.refusal?.status == 401, node.withholdsToken, hasToken {
-          // Only a node of our cluster refuses with 401 and `Unum-State`. A node of another cluster sends 409.
+        } else if error.tokenFault != nil, node.withholdsToken, hasToken {
           node.withholdsToken = false
         } else {
           throw error

@@ -36,7 +36,7 @@ struct RouteError: Error, Sendable {
 
   /// An error of the node with this name. It keeps its own outcome, which tells a read from a write.
   init(_ error: StoreError, of nodeName: String?) {
-    self.init(ErrorReason(error.code), error.description)
+    self.init(error.code.reason, error.description)
     explanation = error.explanation ?? explanation
     if error.namesNode { node = nodeName }
     if reason == .noSize { settings = [.size] }

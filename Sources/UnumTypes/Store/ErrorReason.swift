@@ -124,8 +124,60 @@
   }
 
   /// The code by which the libraries report this reason.
-  package var code: StoreError.Code { StoreError.Code(rawValue: rawValue) ?? .refused }
+  package var code: StoreError.Code {
+    switch self {
+    case .badRequest: .invalid
+    case .noSize: .noSize
+    case .noVoters: .noVoters
+    case .conditionFailed: .conditionFailed
+    case .overflow: .overflow
+    case .timerRunning: .timerRunning
+    case .notAgreed: .notAgreed
+    case .notReady: .notReady
+    case .overloaded: .overloaded
+    case .aboveCeiling: .aboveCeiling
+    case .noQuorum: .noQuorum
+    case .notBootstrapped: .notBootstrapped
+    case .noSeat: .noSeat
+    case .disksLost: .disksLost
+    case .timeout: .timeout
+    case .belowKnown: .belowKnown
+    case .tooFewCopies: .tooFewCopies
+    case .overwritten: .overwritten
+    case .unknown: .unknown
+    case .unknownParameter, .idempotencyKey, .generationTooHigh, .notFound, .methodNotAllowed, .tooLarge, .urlTooLong,
+      .headersTooLarge, .expectationFailed, .otherProtocol, .otherHost, .checkFailed, .tokenNeeded, .otherKey,
+      .forbidden, .tlsNeeded, .otherCluster, .tooSlow, .behind, .stalled:
+      .refused
+    }
+  }
+}
 
-  /// The reason for a node's error. Of the codes that have none, a node gives only `cancelled`, when it stops.
-  package init(_ code: StoreError.Code) { self = ErrorReason(rawValue: code.rawValue) ?? .notReady }
+extension StoreError.Code {
+  /// The reason with which a node reports an error of this code.
+  package var reason: ErrorReason {
+    switch self {
+    case .invalid: .badRequest
+    case .noSize: .noSize
+    case .noVoters: .noVoters
+    case .conditionFailed: .conditionFailed
+    case .overflow: .overflow
+    case .timerRunning: .timerRunning
+    case .notAgreed: .notAgreed
+    case .notReady: .notReady
+    case .overloaded: .overloaded
+    case .aboveCeiling: .aboveCeiling
+    case .noQuorum: .noQuorum
+    case .notBootstrapped: .notBootstrapped
+    case .noSeat: .noSeat
+    case .disksLost: .disksLost
+    case .timeout: .timeout
+    case .belowKnown: .belowKnown
+    case .tooFewCopies: .tooFewCopies
+    case .overwritten: .overwritten
+    case .unknown: .unknown
+    // A node cancels a request when it stops. Only clients make the other two.
+    case .cancelled, .refused, .unavailable: .notReady
+    }
+  }
 }

@@ -1,6 +1,5 @@
-// The error type that nodes and clients share. A code has the raw value of its `ErrorReason`, so the server and
-// the client need no table to translate between them. The message is stored beside the code, so that a client can pass
-// on a node's message unchanged.
+// The error type that nodes and clients share. The message is stored beside the code, so that a client can pass on a
+// node's message unchanged.
 
 /// Why a read, a write or a watch failed, or could not be confirmed.
 public struct StoreError: Error, CustomStringConvertible {
