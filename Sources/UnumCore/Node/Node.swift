@@ -16,7 +16,7 @@
 // A node takes several kilobytes, and the compiler may copy all of it to call a getter. To avoid such copies, some
 // properties here are stored rather than computed, and some methods are inlined.
 
-package struct Node: Equatable, Sendable {
+package struct Node: Sendable {
   /// Screens each datagram, and verifies a peer's address before the peer becomes a member.
   private(set) var admission: Admission
   /// SWIM: probes, suspicions and refutations. It is the only part that changes the member list.

@@ -1,7 +1,7 @@
 // Logs a summary of the members and the value: every five seconds, and after a change, but at most once a second. If we
 // logged only changes, a steady value would never appear in the log.
 
-struct SummaryReporter: Equatable, Sendable {
+struct SummaryReporter: Sendable {
   private var changedMembers: [Address] = []
   private var hasChanges = true
   private var lastReportAt: Instant

@@ -7,7 +7,7 @@
 // (a hundred newcomers behind one address would join one by one).
 
 /// A token bucket with a share for each source.
-struct FairShareLimiter: Equatable, Sendable {
+struct FairShareLimiter: Sendable {
   private var totalBucket: TokenBucket
   /// Limits the tokens that are first come, first served. If it is nil, any source may drain `totalBucket` down to
   /// `reserve`.

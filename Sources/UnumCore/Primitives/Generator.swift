@@ -5,7 +5,7 @@
 
 /// SplitMix64 (Steele, Lea, Flood 2014, "Fast splittable pseudorandom number generators", section 4). It is good enough
 /// to choose peers, but its output reveals its state: numbers that nobody must guess come from `SipHash`.
-package struct Generator: RandomNumberGenerator, Equatable, Sendable {
+package struct Generator: RandomNumberGenerator, Sendable {
   private var state: UInt64
 
   package init(seed: UInt64) { state = seed }

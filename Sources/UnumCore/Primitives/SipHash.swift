@@ -24,7 +24,7 @@ package struct SecretKey: Equatable, Sendable {
 }
 
 /// SipHash-2-4 (Aumasson, Bernstein 2012, section 2): 64 bits that depend on the key and on all of the input.
-package struct SipHash: Equatable, Sendable {
+package struct SipHash: Sendable {
   private var v0: UInt64
   private var v1: UInt64
   private var v2: UInt64
@@ -105,7 +105,7 @@ package struct SipHash: Equatable, Sendable {
 }
 
 /// The nonces of one process: the hashes of 1, 2, 3 … under its key. Knowing some says nothing about the others.
-struct Nonces: Equatable, Sendable {
+struct Nonces: Sendable {
   private let key: SecretKey
   private var count: UInt64 = 0
 

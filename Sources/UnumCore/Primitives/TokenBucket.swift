@@ -1,7 +1,7 @@
 // A rate limit: a number per second in the long run, and a burst after a quiet time.
 
 /// A token bucket, which starts full.
-package struct TokenBucket: Equatable, Sendable {
+package struct TokenBucket: Sendable {
   /// `capacity` and `level` count millionths of a token, so that filling by whole microseconds loses nothing.
   private static let unitsPerToken: Int64 = 1_000_000
   /// One hour. The cap keeps the product of time and rate from overflowing.

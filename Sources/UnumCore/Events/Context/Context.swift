@@ -3,7 +3,7 @@
 // list.
 
 /// What a part may read during an event.
-struct Context: Equatable, Sendable {
+struct Context: Sendable {
   var identity: Identity
   let settings: Settings
   /// The time of the current event. Its monotonic part leaves out the stalls of this process.

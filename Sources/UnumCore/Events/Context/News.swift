@@ -1,7 +1,7 @@
 // Messages between the parts of a node, which never call each other. `Node.passOn` routes them from the outbox.
 
 /// Something that one part has found out, and others need to know.
-enum News: Equatable, Sendable {
+enum News: Sendable {
   /// A member became active.
   case arrived(Address)
   /// A member is dead, or has left.
@@ -62,7 +62,7 @@ enum PushCause: Sendable {
 }
 
 /// One claim about one member, to be passed on.
-struct Rumour: Equatable, Sendable {
+struct Rumour: Sendable {
   var address: Address
   var incarnation: UInt64
   var state: Record.State

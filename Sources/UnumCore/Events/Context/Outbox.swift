@@ -4,7 +4,7 @@
 // the outbox at the end of the event, so it is up to date.
 
 /// A datagram before it is assembled.
-struct Outgoing: Equatable, Sendable {
+struct Outgoing: Sendable {
   var body: Message.Body
   var destination: Address
   /// The purpose of a request, which then gets a nonce; nil for responses and for datagrams that expect no response.
@@ -73,7 +73,7 @@ extension Outgoing {
 }
 
 /// Effects, datagrams and news, each in order.
-struct Outbox: Equatable, Sendable {
+struct Outbox: Sendable {
   var effects: [Effect] = []
   var datagrams: [Outgoing] = []
   var news: [News] = []

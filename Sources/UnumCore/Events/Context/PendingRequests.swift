@@ -3,7 +3,7 @@
 // while after they time out: a late response still shows that the sender is alive, and gives a round-trip time.
 
 /// The requests of the last few seconds, by nonce.
-struct PendingRequests: Equatable, Sendable {
+struct PendingRequests: Sendable {
   /// Why a request was sent.
   enum Purpose: Equatable, Sendable {
     /// A ping to a member whose copy a client waits for.
@@ -32,7 +32,7 @@ struct PendingRequests: Equatable, Sendable {
     case pull(UInt64)
   }
 
-  struct Request: Equatable, Sendable {
+  struct Request: Sendable {
     var nonce: UInt64
     /// The address of the member that we asked; for a `join`, the address that we sent it to.
     var target: Address

@@ -6,7 +6,7 @@
 // counts as retired.
 
 /// The members that were lost since the cluster last had its size. It serves only reports, and is empty without a size.
-struct AbsentMembers: Equatable, Sendable {
+struct AbsentMembers: Sendable {
   /// The latest loss comes first.
   private var lost: [NamedMember]
   /// Whether the cluster had its size after the last change. If so, `lost` is not used, and the next loss resets it.

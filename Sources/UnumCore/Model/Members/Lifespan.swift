@@ -3,7 +3,7 @@
 // A node that moves, or restarts at another address, is listed twice until its old address is declared dead, perhaps
 // under two names. But it never runs as both at once. So members whose lifespans share an instant are different nodes.
 
-struct Lifespan: Equatable, Sendable {
+struct Lifespan: Sendable {
   /// When we listed the incarnation, which must have been running by then.
   let start: Instant
   /// When we sent the latest request that it has responded to. The member was running at or after that time. The

@@ -5,7 +5,7 @@
 // impossible values for "not known yet", because an optional would take eight more bytes.
 
 /// A member of the cluster in a node's list.
-struct MemberEntry: Equatable, Sendable {
+struct MemberEntry: Sendable {
   /// How we know that a member runs at its address (see `AddressVerifier`).
   enum Verification: Equatable, Sendable {
     /// It was reported together with other members. We pinged a random one of those, which responded. Can move to:
@@ -235,7 +235,7 @@ extension Instant {
 /// There are two differences from TCP: the estimate falls fast, and an early ack does not add to the deviation. The
 /// reason is that a late ack may only mean that a machine was busy, as it is during a join. Among a hundred members, we
 /// measure each one only every 40 s. By TCP's rules, a few slow acks would inflate `bound` for a quarter of an hour.
-struct RoundTrip: Equatable, Sendable {
+struct RoundTrip: Sendable {
   /// The round trip expected of an unknown member, in microseconds: the time between two pings of a probe.
   private static let defaultBound: Int64 = 70_000
   /// The cap on a measurement, in microseconds. No real ack takes a minute, and a minute fits into 32 bits.

@@ -8,7 +8,7 @@
 // Suspicion, death, round trips and accusers differ between healthy nodes all the time.
 
 /// The members of the cluster, sorted by address, this node among them.
-package struct Membership: Equatable, Sendable {
+package struct Membership: Sendable {
   private var list: [MemberEntry]
   private var tombstoneIndex = TombstoneIndex()
   /// How many buckets addresses are divided into: as many digests as fit into a pull with the longest header. With

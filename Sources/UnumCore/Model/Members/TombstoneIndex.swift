@@ -6,7 +6,7 @@
 // of all members in address order.
 
 /// The positions of tombstones in a list, in order.
-struct TombstoneIndex: Equatable, Sendable {
+struct TombstoneIndex: Sendable {
   private var positions: [Int] = []
 
   var count: Int { positions.count }

@@ -22,7 +22,7 @@
 //   suspect it. Two liars can list fakes in this way, but fakes can fill at most an eighth of the list. Each fake is
 //   declared dead once it has missed our direct and indirect pings.
 
-struct AddressVerifier: Equatable, Sendable {
+struct AddressVerifier: Sendable {
   /// Why we verify an address.
   enum Reason: Equatable, Sendable {
     /// The member is listed, or has just responded, but we need its own record, for example to check its incarnation or
@@ -60,7 +60,7 @@ struct AddressVerifier: Equatable, Sendable {
   }
 
   /// An unverified peer's claim to an address.
-  struct Claim: Equatable, Sendable {
+  struct Claim: Sendable {
     var incarnation: UInt64
     var source: Address
     /// The nonce of the newcomer's `join`. A *notice*, which tells the newcomer that its address is wrong, must repeat
@@ -83,12 +83,12 @@ struct AddressVerifier: Equatable, Sendable {
   }
 
   /// A hint that we list without a ping if `sample` responds.
-  private struct SampledHint: Equatable, Sendable {
+  private struct SampledHint: Sendable {
     let hint: Record
     let sample: Address
   }
 
-  private struct Entry: Equatable, Sendable {
+  private struct Entry: Sendable {
     let address: Address
     var reason: Reason
     var claim: Claim?

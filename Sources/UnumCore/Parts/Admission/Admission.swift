@@ -11,7 +11,7 @@
 // - our own datagram coming back, because we are one of our seeds
 // - a `misdirected` from an address whose owner has just changed
 
-struct Admission: Equatable, Sendable {
+struct Admission: Sendable {
   enum Classification {
     case member(Incoming)
     /// The peer may get a response, and its address a ping; see `serve`.

@@ -7,7 +7,7 @@
 // notice if that address is wrong. We first reserve bytes for one ping and the notice. The response may use the rest,
 // and any bytes left over pay for more pings.
 
-struct AmplificationLimit: Equatable {
+struct AmplificationLimit {
   /// The size limit of the response. It may be too small for any response.
   let maximumResponseSize: Int
   /// The nonce that a notice repeats; nil unless the datagram is a `join` that is long enough to pay for one.

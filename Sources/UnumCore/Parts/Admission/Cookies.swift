@@ -8,7 +8,7 @@
 // datagram and no state. The model is QUIC's address validation and connection IDs (RFC 9000, sections 5.1 and 8.1).
 
 /// The cookies that this process puts into its datagrams.
-struct Cookies: Equatable, Sendable {
+struct Cookies: Sendable {
   private let key: SecretKey
 
   /// Takes a key that is used for cookies only. It belongs to the process, so cookies change with a restart.

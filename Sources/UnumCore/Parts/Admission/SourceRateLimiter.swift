@@ -21,7 +21,7 @@
 // Rejected: a single limit for all senders. A flood of 3,000 small datagrams a second would then keep newcomers out for
 // minutes.
 
-struct SourceRateLimiter: Equatable, Sendable {
+struct SourceRateLimiter: Sendable {
   private var known: FairShareLimiter
   private var unknown: FairShareLimiter
   private var pings: FairShareLimiter
@@ -128,7 +128,7 @@ struct SourceRateLimiter: Equatable, Sendable {
 ///
 /// Addresses may share a counter, which is chosen by the unguessable nonce. So a flood blocks at most one newcomer in
 /// four, and blocks different newcomers in the next slot. Ports count separately, because members may share a machine.
-private struct ChallengeCounts: Equatable, Sendable {
+private struct ChallengeCounts: Sendable {
   private var slot: UInt64 = 0
   /// Empty until the first challenge.
   private var counts: [UInt8] = []

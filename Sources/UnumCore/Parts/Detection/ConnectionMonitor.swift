@@ -12,9 +12,9 @@
 // Others then check for themselves (see `Suspicions`), and it still takes their own pings to declare a death.
 
 /// The connections to the members that this node monitors, and the inquiries into those that ended.
-struct ConnectionMonitor: Equatable, Sendable {
+struct ConnectionMonitor: Sendable {
   /// What the failure detector has to act on.
-  struct Decisions: Equatable, Sendable {
+  struct Decisions: Sendable {
     /// Members that send no ack, and whose port refuses connections.
     var accused: [Address] = []
     /// Members that send no ack, and whose port has not refused a connection so far.
@@ -22,7 +22,7 @@ struct ConnectionMonitor: Equatable, Sendable {
   }
 
   /// The check of a member whose connection ended.
-  private struct Inquiry: Equatable, Sendable {
+  private struct Inquiry: Sendable {
     let address: Address
     let incarnation: UInt64
     let ackTimeout: Duration

@@ -9,7 +9,7 @@
 // Only the failure detector changes the member list. This file acts on our own observations.
 // `FailureDetector+Claims.swift` acts on what other members gossip.
 
-struct FailureDetector: Equatable, Sendable {
+struct FailureDetector: Sendable {
   var probe: Probe
   var suspicions: Suspicions
   var monitor = ConnectionMonitor()

@@ -5,9 +5,9 @@
 // IV.A). Both the requester and the target must be members, so that nobody can use us to reach a third party.
 
 /// The pings that we have sent on behalf of other members.
-struct IndirectPings: Equatable, Sendable {
+struct IndirectPings: Sendable {
   /// One accepted ping request.
-  private struct Relay: Equatable, Sendable {
+  private struct Relay: Sendable {
     /// Matches the target's ack to this relay.
     let number: UInt64
     let target: Address

@@ -3,7 +3,7 @@
 // Posting a notify is the only way to open a connection, or to keep it from going idle. The posts of `NotifyTicker` do
 // that too, but it chooses members at random, so in a large cluster it seldom posts to this one.
 
-struct MonitoredConnection: Equatable, Sendable {
+struct MonitoredConnection: Sendable {
   private enum State: Equatable, Sendable {
     /// No notify has been delivered yet on this connection.
     case connecting

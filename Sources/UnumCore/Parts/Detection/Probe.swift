@@ -11,9 +11,9 @@
 // Start reading at `advance`, which takes the three steps.
 
 /// Probes one member after another, and estimates packet loss from their acks.
-struct Probe: Equatable, Sendable {
+struct Probe: Sendable {
   /// A probe in progress.
-  struct Attempt: Equatable, Sendable {
+  struct Attempt: Sendable {
     let target: Address
     let started: Instant
     /// Multiplies all times of this probe, to allow for our local health and the target's round-trip time.
@@ -56,7 +56,7 @@ struct Probe: Equatable, Sendable {
   }
 
   /// A member that we asked to ping the target for us.
-  struct Helper: Equatable, Sendable {
+  struct Helper: Sendable {
     let address: Address
     /// Whether we heard from the helper in the period before we asked. If it is silent now, the fault may be ours.
     let hadRecentContact: Bool

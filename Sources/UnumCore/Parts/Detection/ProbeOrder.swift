@@ -11,7 +11,7 @@
 // failures. A failed member does not probe its target, and the next step gives that target to the member's neighbour,
 // which may have failed too.
 
-struct ProbeOrder: Equatable, Sendable {
+struct ProbeOrder: Sendable {
   /// A member that may be gone, so we probe it next, out of turn.
   private var urgent: Address?
   private var shuffled: [Address] = []

@@ -9,7 +9,7 @@
 // the wait for the next.
 
 /// The records that we still have to refute, and when we may.
-struct Refutation: Equatable, Sendable {
+struct Refutation: Sendable {
   /// The worst accusation at our own incarnation, and when we may refute it.
   private var accusation: Record?
   private var refuteAccusationAt: Instant
@@ -49,7 +49,7 @@ struct Refutation: Equatable, Sendable {
     updateDeadline()
   }
 
-  enum Reaction: Equatable, Sendable {
+  enum Reaction: Sendable {
     /// The record agrees with our own.
     case agrees
     /// The received record is older than our own, so its sender should be told.

@@ -23,7 +23,7 @@
 /// Our suspicion of one member: its accusers, its missed pings and its timers.
 struct Suspicion: Equatable, Sendable {
   /// What we know about whether the suspect's port refuses connections.
-  enum Evidence: Equatable, Sendable {
+  enum Evidence: Sendable {
     case none
     /// Evidence has been reported, and we have not dialled the port ourselves.
     case reported

@@ -6,8 +6,8 @@
 // into it, which needs three times the code.
 
 /// Suspicions by address, and by the time of their next review.
-struct SuspicionTable: Equatable, Sendable {
-  private struct Timer: Equatable, Sendable {
+struct SuspicionTable: Sendable {
+  private struct Timer: Sendable {
     let time: Instant
     let address: Address
   }

@@ -8,9 +8,9 @@
 // each further ping comes with requests to new random helpers. A bystander that checks a reported death usually needs
 // only one ping, and so asks no helpers.
 
-struct Suspicions: Equatable, Sendable {
+struct Suspicions: Sendable {
   /// What the failure detector has to do after `advance`.
-  struct ReviewResults: Equatable, Sendable {
+  struct ReviewResults: Sendable {
     /// Members that have just missed `Settings.pingsBeforeDeath` of our pings. We now accuse them ourselves.
     var unresponsive: [Address] = []
     /// Members whose time to refute is over.
@@ -20,7 +20,7 @@ struct Suspicions: Equatable, Sendable {
   }
 
   /// The cause of a suspicion.
-  struct Accusation: Equatable, Sendable {
+  struct Accusation: Sendable {
     var accuser: Address?
     /// Whether another member declared the suspect dead. That shrinks the timeout to its minimum.
     var isReportedDead = false

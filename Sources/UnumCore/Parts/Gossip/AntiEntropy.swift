@@ -15,16 +15,16 @@
 // a mass start all lists differ, so such a node pulls from a random member. Otherwise all new nodes would pull from the
 // few members that they hear from first: the seed, and the members on the last page of a list.
 
-struct AntiEntropy: Equatable, Sendable {
+struct AntiEntropy: Sendable {
   /// A member whose digest differs from ours.
-  private struct Difference: Equatable, Sendable {
+  private struct Difference: Sendable {
     var peer: Address
     var since: Instant
     /// When we asked the peer whether its digest still differs.
     var pingSentAt: Instant?
   }
 
-  struct Pull: Equatable, Sendable {
+  struct Pull: Sendable {
     let peer: Address
     /// Where the previous page ended; nil for the first page.
     let after: Address?

@@ -7,7 +7,7 @@
 // A dead member's HTTP address may lead to another node by now, or to any web server. So each post asks its receiver
 // for its UDP address, and only the member's own address makes the response the member's.
 
-struct DeadMemberNotifier: Equatable, Sendable {
+struct DeadMemberNotifier: Sendable {
   private var ticks = 0
 
   /// The member that the alarm names: the first dead member that accepted a notify.

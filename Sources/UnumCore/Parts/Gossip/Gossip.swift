@@ -1,7 +1,7 @@
 // Spreads the stamp and news of members. The ways, from the quickest to the surest: pushes, rumours on every datagram,
 // replies to senders that are behind, anti-entropy, and posts to `/notify`.
 
-struct Gossip: Equatable, Sendable {
+struct Gossip: Sendable {
   private(set) var stampPush: StampPush
   var rumours = RumourQueue()
   private var rumourPush: RumourPush

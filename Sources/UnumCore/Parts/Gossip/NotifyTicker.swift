@@ -3,7 +3,7 @@
 // Each receiver keeps the greater stamp and posts it onwards at its own ticks, so the ticker alone brings a write to
 // all nodes. Datagrams usually get there first (see `StampPush`). The ticker is the fallback if they get lost.
 
-struct NotifyTicker: Equatable, Sendable {
+struct NotifyTicker: Sendable {
   /// The time of the next tick.
   private(set) var deadline: Instant
 

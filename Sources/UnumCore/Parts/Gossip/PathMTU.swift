@@ -11,7 +11,7 @@
 // other paths carry small datagrams for a minute, which costs packets and loses nothing. There are no sizes in between:
 // each would take another try, and paths that lose datagrams of 1,232 bytes are rare.
 
-struct PathMTU: Equatable, Sendable {
+struct PathMTU: Sendable {
   /// Until this time all datagrams are small.
   private var smallUntil: Instant
 

@@ -6,7 +6,7 @@
 // wait shares a datagram with later news, so a thousand changes need only one round for each full datagram.
 
 /// When the next push of rumours goes out. `RumourQueue` decides what it carries.
-struct RumourPush: Equatable, Sendable {
+struct RumourPush: Sendable {
   /// When the next round is due; `distantFuture` when there is nothing to push.
   private(set) var deadline = Instant.distantFuture
   /// How many rumours wait for their first round.

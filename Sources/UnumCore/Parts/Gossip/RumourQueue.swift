@@ -8,7 +8,7 @@
 // Rumours are kept in rows by how many times they were sent. So taking the least-sent ones costs the same however long
 // the queue is. Rejected: one sorted queue, which needs a tree (as in memberlist) or a full scan for each change.
 
-struct RumourQueue: Equatable, Sendable {
+struct RumourQueue: Sendable {
   /// The claims in `rows[i]` were sent `i` times; the oldest is first.
   private var rows: [[Rumour]] = []
   private(set) var count = 0

@@ -41,8 +41,8 @@
 // behind.
 
 /// When the next push of the stamp goes out. Each newer stamp restarts it.
-struct StampPush: Equatable, Sendable {
-  struct Round: Equatable, Sendable {
+struct StampPush: Sendable {
+  struct Round: Sendable {
     var receivers: [Address] = []
     /// Whether the receivers are all the members that lack the stamp.
     var isDirectMail = false

@@ -12,7 +12,7 @@
 //
 // Rejected: gossiping the book, because nobody could then ever forget an address.
 
-struct AddressBook: Equatable, Sendable {
+struct AddressBook: Sendable {
   /// A member that is gone and may come back.
   struct LostMember: Equatable, Sendable {
     var address: Address

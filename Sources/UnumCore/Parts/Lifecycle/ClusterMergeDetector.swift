@@ -5,7 +5,7 @@
 // the operator. A healing partition looks similar, but there the arriving members are known to us.
 
 /// Watches which members join after an ack from a lost member's address.
-struct ClusterMergeDetector: Equatable, Sendable {
+struct ClusterMergeDetector: Sendable {
   /// When warnings begin. Before that, this node has only just started, and every member is unknown to it.
   private var settledAt = Instant.distantFuture
   /// The address of the lost member that acked most recently. It is cleared when another member arrives.

@@ -1,7 +1,7 @@
 // Leaving gracefully: announce it, wait for confirmations, stop. The others then know within a round trip, and nobody
 // declares the node dead. Without the confirmations, one lost datagram would make it look like a crash.
 
-struct GracefulLeave: Equatable, Sendable {
+struct GracefulLeave: Sendable {
   private(set) var isUnderWay = false
   private(set) var isOver = false
   /// The members that have acknowledged the announcement, each listed once.

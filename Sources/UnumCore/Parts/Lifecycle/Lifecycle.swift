@@ -6,7 +6,7 @@
 // Joining, reachability and leaving belong together because each of them can make the node unready. `NodeState`
 // collects their facts.
 
-struct Lifecycle: Equatable, Sendable {
+struct Lifecycle: Sendable {
   /// The seeds and the lost members, to which we keep sending `join`s.
   private(set) var book: AddressBook
   /// The members that the cluster lacks, for reports.

@@ -21,7 +21,7 @@
 //
 // Rejected: pinging our own advertised address (whether we can reach it says nothing about whether others can).
 
-struct ReachabilityMonitor: Equatable, Sendable {
+struct ReachabilityMonitor: Sendable {
   /// What is wrong with the address, and which member says so; nil if nothing is wrong.
   private(set) var complaint: AddressComplaint?
   /// When we next check whether a member has reached us.
@@ -39,7 +39,7 @@ struct ReachabilityMonitor: Equatable, Sendable {
   /// The latest ping of each unverified peer, oldest first.
   private var unverifiedPings: [UnverifiedPing] = []
 
-  private struct UnverifiedPing: Equatable, Sendable {
+  private struct UnverifiedPing: Sendable {
     let sender: Address
     let receivedAt: Instant
   }

@@ -20,9 +20,9 @@
 // Rejected: ending the wait early if all seeds have acked (a load balancer may lead to this node now and to the
 // cluster next time), and taking readiness back (one newcomer with a wrong setting would stop a cluster).
 
-struct ReadinessGate: Equatable, Sendable {
+struct ReadinessGate: Sendable {
   /// An incompatible peer, and when this entry expires.
-  struct Sighting: Equatable, Sendable {
+  struct Sighting: Sendable {
     let peer: IncompatiblePeer
     let expiresAt: Instant
   }

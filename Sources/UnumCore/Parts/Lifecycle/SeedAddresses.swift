@@ -5,8 +5,8 @@
 // meet, because each half's name server may list the local nodes first. If we tried all at once, one look-up would
 // cause hundreds of datagrams.
 
-struct SeedAddresses: Equatable, Sendable {
-  private struct Entry: Equatable, Sendable {
+struct SeedAddresses: Sendable {
+  private struct Entry: Sendable {
     var address: Address
     /// The node that last responded there. Its advertised address may differ, as behind a load balancer.
     var responder: Address?

@@ -7,9 +7,9 @@
 // time it acks. And a longer lineage would enlarge every datagram.
 
 /// The hashes of a write and of its ancestors, with none missing. Only forced writes skip generations.
-struct Ancestry: Equatable, Sendable {
+struct Ancestry: Sendable {
   /// Where a run of consecutive generations begins in `hashes`.
-  private struct Run: Equatable, Sendable {
+  private struct Run: Sendable {
     let generation: UInt64
     let index: Int
   }

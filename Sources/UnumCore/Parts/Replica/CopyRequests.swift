@@ -7,8 +7,8 @@
 // Rejected: delaying the ack, which would make a slow disk look like a slow network. And treating every ping as a
 // request: on a voter, each probe would then cost a sync, for which the next write may have to wait.
 
-struct CopyRequests: Equatable, Sendable {
-  private struct Request: Equatable, Sendable {
+struct CopyRequests: Sendable {
+  private struct Request: Sendable {
     let member: Address
     /// The generation of the stamp that we held when the member asked.
     let generation: UInt64

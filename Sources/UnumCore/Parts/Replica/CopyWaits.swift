@@ -27,8 +27,8 @@
 // Rejected: a majority of the members that we know (a restarted node knows too few, or remembers too many), and
 // acknowledged pushes (twice the packets for every write, although clients wait for few).
 
-struct CopyWaits: Equatable, Sendable {
-  fileprivate struct Wait: Equatable, Sendable {
+struct CopyWaits: Sendable {
+  fileprivate struct Wait: Sendable {
     var request: RequestID
     var write: TaggedStamp
     var isForced: Bool
@@ -282,8 +282,8 @@ extension CopyGoal {
 }
 
 /// One value for each member. It is valid for one incarnation, because another process may hold something else.
-private struct MemberTable<Value: Equatable & Sendable>: Equatable, Sendable {
-  private struct Row: Equatable, Sendable {
+private struct MemberTable<Value: Sendable>: Sendable {
+  private struct Row: Sendable {
     let address: Address
     let incarnation: UInt64
     let value: Value
@@ -320,8 +320,8 @@ private struct MemberTable<Value: Equatable & Sendable>: Equatable, Sendable {
 }
 
 /// The stamps that members are known to have on their disks.
-private struct StoredStamps: Equatable, Sendable {
-  struct Copy: Equatable, Sendable {
+private struct StoredStamps: Sendable {
+  struct Copy: Sendable {
     var stored: TaggedStamp
     /// The hash of the write on its disk, which tells an ancestor of ours from a concurrent write.
     var hash: UInt16

@@ -20,7 +20,7 @@
 // tracking it.
 
 /// Counts a node's own writes by outcome. Its counts only grow, and no write has two outcomes.
-package struct OwnWriteOutcomes: Equatable, Sendable {
+package struct OwnWriteOutcomes: Sendable {
   /// The writes of ours that a new stamp has overwritten, replaced, or left unknown.
   struct Losses: Equatable, Sendable {
     var overwritten: [Stamp] = []
@@ -39,7 +39,7 @@ package struct OwnWriteOutcomes: Equatable, Sendable {
     case keeper
   }
 
-  private struct Entry: Equatable, Sendable {
+  private struct Entry: Sendable {
     let write: TaggedStamp
     var role: Role
   }

@@ -9,8 +9,8 @@
 // (group commit). We do not try again after a disk has reported an error: nobody knows what is left of a page whose
 // sync failed, even if the next sync succeeds. A disk that hangs counts as failed until its sync ends.
 
-struct PendingWrites: Equatable, Sendable {
-  struct Waiting<Content: Equatable & Sendable>: Equatable, Sendable {
+struct PendingWrites: Sendable {
+  struct Waiting<Content: Sendable>: Sendable {
     let write: Content
     let request: RequestID
     /// Why a write that was to be forced has become a plain one.

@@ -11,7 +11,7 @@
 // A local write takes two steps, so that the disk can store it in between: `write` makes its stamp, and `accept` makes
 // it visible.
 
-package struct Register: Equatable, Sendable {
+package struct Register: Sendable {
   /// The stamp that clients and other nodes see, with its lineage.
   private(set) var current: StampWithLineage
   /// When we adopted the current stamp. A member that has sent an older one since then is behind.

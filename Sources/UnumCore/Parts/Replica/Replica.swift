@@ -10,7 +10,7 @@
 //   ends by itself, if it is timed                           TimedWriteCountdown
 //   may be overwritten by a concurrent write                 OwnWriteOutcomes
 
-package struct Replica: Equatable, Sendable {
+package struct Replica: Sendable {
   package private(set) var register: Register
   var copies = CopyWaits()
   var poller = StatusPoller()

@@ -1,6 +1,6 @@
 // Reports that clocks differ by more than we tolerate (see `GenerationCeiling`), with backoff.
 
-struct SkewReporter: Equatable, Sendable {
+struct SkewReporter: Sendable {
   private var nextReportAt: Instant
   private var backoff = SkewReporter.initialBackoff
 

@@ -5,9 +5,9 @@
 //
 // Rejected: asking each member over HTTP, which fails behind a port mapping and sends API tokens to every member.
 
-struct StatusPoller: Equatable, Sendable {
+struct StatusPoller: Sendable {
   /// What a member's ack has said.
-  struct Reply: Equatable, Sendable {
+  struct Reply: Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
     let incarnation: UInt64
@@ -16,13 +16,13 @@ struct StatusPoller: Equatable, Sendable {
   }
 
   /// A member that a round asks.
-  struct Entry: Equatable, Sendable {
+  struct Entry: Sendable {
     let address: Address
     var reply: Reply?
   }
 
   /// One poll of all members. It makes several passes over them, and each pass pings those that it still awaits.
-  private struct Round: Equatable, Sendable {
+  private struct Round: Sendable {
     let stamp: Stamp
     let deadline: Instant
     /// The members to ask, in address order.

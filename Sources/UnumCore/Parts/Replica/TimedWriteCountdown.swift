@@ -6,7 +6,7 @@
 // on the cluster's fastest clock. The clock is the monotonic one, including this process's stalls and the machine's
 // sleep.
 
-struct TimedWriteCountdown: Equatable, Sendable {
+struct TimedWriteCountdown: Sendable {
   /// When the timer ends. All instants here are on the clock of `Context.uptime`.
   private var end: Instant
   /// When `takeExpiry` next returns true: at `end`, and then at each retry.
