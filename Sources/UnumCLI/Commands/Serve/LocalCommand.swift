@@ -126,6 +126,8 @@ private struct LocalCluster: Service {
     var node = UnumNode.Configuration(seeds: [], size: nodes, cluster: "local", name: name, bind: "\(reachable)")
     if let seed { node.seeds = ["\(seed)"] }
     node.advertise = reachable.host
+    // The cluster is new, so no member of an earlier run can bring a value.
+    node.tuning.firstStampTimeout = .zero
     // This command lacks the options that a node's messages point to.
     node.nameOfSetting = { "unum serve \(Setting.of($0).flag)" }
     node.voters = (0..<voters).map(LocalCluster.name)
