@@ -152,12 +152,19 @@ extension Agent {
       try? await Task.sleep(for: time)
     }
     log.logger.info("Leaving: finishing requests, then announcing the leave", metadata: ["event": "leaving"])
+    // The forwarded operations finish while the server finishes its requests.
+    if configuration.isVoter { turnAwayForwarders() }
   }
 
   /// Announces the leave, and closes everything. Ignores cancellation, and may be called only once.
   func stop() async {
     await beginDraining(for: .zero)
-    if hasBegun, configuration.isVoter { await finishForwardedOperations() }
+    if hasBegun, configuration.isVoter {
+      // This repeats the drain's call, unless the drain came before `begin`.
+      turnAwayForwarders()
+      // After the leave, we would not learn the results of forwarded operations.
+      await forwardingFinished.wait()
+    }
     if hasBegun { await announceLeaving() }
     endEvents()
     let latest = read { $0.node?.replica.register.latest }
@@ -174,13 +181,14 @@ extension Agent {
     if hasBegun { log.logger.info("Stopped", metadata: ["event": "stopped"]) }
   }
 
-  /// Tells other nodes to forward their operations to another voter, and finishes the operations already forwarded to
-  /// us. This must precede the leave, after which we would not learn their results.
-  private func finishForwardedOperations() async {
+  /// Tells other nodes to forward their operations to another voter. `forwardingFinished` opens a while after the first
+  /// call.
+  private func turnAwayForwarders() {
     handle(.drainRequested)
     // Another node may just have got our permission to forward. Wait long enough for its operations to arrive and be
     // decided, even across a continent.
-    try? await loop.scheduleTask(in: .milliseconds(250)) {}.futureResult.get()
+    let timer = loop.scheduleTask(in: .milliseconds(250)) {}
+    timer.futureResult.whenComplete { [forwardingFinished] _ in forwardingFinished.open() }
   }
 
   /// Lets the node announce its leave. The core has its own time limit for that; this timer is only a backstop.

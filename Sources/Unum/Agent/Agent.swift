@@ -33,6 +33,8 @@ final class Agent: Sendable {
   /// counts twice: once for itself, and once for the value that follows its timer.
   private let timedWrites = NIOLockedValueBox<UInt64>(0)
   private let startup: NIOLockedValueBox<StartupState>
+  /// Opens once a stopping voter has had time for the operations that were forwarded to it.
+  let forwardingFinished = Latch()
   /// Opens once the node has announced its leave.
   let leaveAnnounced = Latch()
   /// Opens once `stop` has closed everything.
