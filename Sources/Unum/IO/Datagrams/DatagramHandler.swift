@@ -46,7 +46,8 @@ final class DatagramHandler: ChannelInboundHandler {
   }
 
   private func processBatch(from channel: any Channel) {
-    let age = channel.withSocket(SocketCalls.ageOfLastDatagram) ?? .zero
+    // This takes a system call, so it is computed only if the load shedder asks: for a full batch.
+    var age: Duration { channel.withSocket(SocketCalls.ageOfLastDatagram) ?? .zero }
     let isStale = loadShedder.isStale(count: batch.count, age: age, at: .sinceBoot)
     defer { batch.removeAll(keepingCapacity: true) }
     for envelope in batch {
