@@ -17,7 +17,6 @@ extension ClusterClient {
   /// A node's one-line response to a health check.
   package struct NodeReply: Sendable {
     package let text: String
-    package let address: String
     package let state: Readiness
   }
 
@@ -56,6 +55,6 @@ extension ClusterClient {
     var request = ClientRequest(path, query: query)
     request.accept = format.mediaTypes
     let served = try await driver.call(.read, request, decode: { $0.text })
-    return NodeReply(text: served.value, address: served.node.name, state: served.head.state)
+    return NodeReply(text: served.value, state: served.head.state)
   }
 }

@@ -350,7 +350,7 @@ extension ClientResponse {
 
 extension Duration {
   /// The duration as a query parameter, in whole milliseconds. A positive duration is never rounded down to zero.
-  var asParameter: String {
+  fileprivate var asParameter: String {
     let milliseconds = microseconds / 1000
     if self > .zero, milliseconds < 1 { return "1ms" }
     return "\(milliseconds)ms"

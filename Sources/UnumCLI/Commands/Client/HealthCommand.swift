@@ -49,17 +49,15 @@ struct HealthCommand: AsyncParsableCommand {
     var alarms: [Alarm]?
   }
 
-  func run() async throws {
-    var targets = addresses
-    if let http {
-      guard addresses.isEmpty else {
-        throw ConfigurationError(
-          given: "--http \(http)", problem: "cannot be used with an address", remedy: "give only one of them")
-      }
-      let address = try OptionSources(flags: ["http": http]).localHTTPAddress()
-      targets = ["\(address)"]
+  /// The addresses to ask; empty for the local node.
+  private func targets() throws -> [String] {
+    guard let http else { return addresses }
+    guard addresses.isEmpty else {
+      throw ConfigurationError(
+        given: "--http \(http)", problem: "cannot be used with an address", remedy: "give only one of them")
     }
-    try await checkNode(at: targets)
+    let address = try OptionSources(flags: ["http": http]).localHTTPAddress()
+    return ["\(address)"]
   }
 
   /// The variables that apply. UNUM_ADDR leads away from the local node, and the secrets beside it are meant for others.
@@ -71,8 +69,8 @@ struct HealthCommand: AsyncParsableCommand {
     return variables.filter { !Setting.Client.variables.contains($0.key) }
   }
 
-  private func checkNode(at targets: [String]) async throws {
-    let setup = try makeSetup(for: Target(targets, flags: trust, environment: environment))
+  func run() async throws {
+    let setup = try makeSetup(for: Target(targets(), flags: trust, environment: environment))
     let deadline = ContinuousClock.now + Self.timeLimit
     var report: Report
     var failure: CommandError?
