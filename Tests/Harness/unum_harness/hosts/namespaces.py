@@ -19,6 +19,7 @@ from typing import IO, Any, TypeAlias
 
 from unum_harness.cluster import Cluster
 from unum_harness.commands import Argument, require_tool, run
+from unum_harness.hosts import delay
 from unum_harness.node import Node
 from unum_harness.processes import Process, Sandbox, Variables
 from unum_harness.project import ENVIRONMENT
@@ -149,6 +150,13 @@ class Host:
         chain = "chain leaving { type filter hook output priority 0; " + match + " drop; }"
         self.set_firewall("table inet test { " + chain + "; }")
 
+    def delay_datagrams(self, sources: Iterable[str], milliseconds: int) -> None:
+        """Delays each datagram that arrives from these IP addresses. A later change of the firewall may end that."""
+        self.spawn(delay.command(minimum_ms=milliseconds, maximum_ms=milliseconds))
+        until(lambda: self.run("cat /proc/net/netfilter/nfnetlink_queue"), description="the queue has a reader")
+        iptables = require_tool("iptables")
+        self.run(f"{iptables} -A INPUT -s {','.join(sources)} -p udp -j NFQUEUE --queue-num {delay.QUEUE}")
+
     def set_names(self, records: NameRecords) -> None:
         """Replaces the names in the host's /etc/hosts."""
         self.hosts_file.write_text("127.0.0.1 localhost\n" + _hosts_file_text(records))
@@ -249,6 +257,13 @@ class Network(Sandbox):
             for node in side:
                 assert isinstance(node.host, Host)
                 node.host.drop("ip saddr { " + ", ".join(blocked) + " }")
+
+    def move_apart(self, nodes: Sequence[Node], milliseconds: int) -> None:
+        """Delays the datagrams between these nodes by this long, in each direction."""
+        for node in nodes:
+            assert isinstance(node.host, Host)
+            others = [other.address for other in nodes if other is not node]
+            node.host.delay_datagrams(others, milliseconds)
 
     def heal(self) -> None:
         """Clears the firewall of every host."""

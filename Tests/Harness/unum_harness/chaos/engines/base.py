@@ -9,7 +9,6 @@ import ipaddress
 import os
 import shutil
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -17,14 +16,12 @@ from unum_harness.chaos.nodes import SEED_COUNT, UDP_PORT, node_name
 from unum_harness.chaos.plan import Fault
 from unum_harness.chaos.queries import Address
 from unum_harness.commands import run, write_secret
+from unum_harness.hosts import delay
 from unum_harness.tools import clock
 
 KEY_FILE_NAME = "keys"
 # The last byte of the first node's IP addresses. Host number 1 belongs to the gateway or to this script.
 FIRST_HOST_NUMBER = 2
-DELAY_SCRIPT = Path(__file__).with_name("delay.py")
-# The netfilter queue that `delay.py` reads.
-DELAY_QUEUE = 7
 # Drops an outgoing packet silently, as a real network does, by sending it to a queue that has no reader. With DROP, the
 # program would get an error.
 DROP_SILENTLY = "-j NFQUEUE --queue-num 8"
@@ -246,8 +243,8 @@ class Engine(abc.ABC):
         ]
         if delay_ms:
             # With the bypass, packets pass while the queue has no reader.
-            rules.append(f"-A INPUT -s {self.gossip_subnet} -j NFQUEUE --queue-num {DELAY_QUEUE} --queue-bypass")
-            command = [sys.executable, str(DELAY_SCRIPT), str(DELAY_QUEUE), str(delay_ms), str(seed)]
+            rules.append(f"-A INPUT -s {self.gossip_subnet} -j NFQUEUE --queue-num {delay.QUEUE} --queue-bypass")
+            command = delay.command(minimum_ms=0, maximum_ms=delay_ms, seed=seed)
             self.delay_processes[node] = subprocess.Popen([*self.nsenter(node), *command])
         self._set_firewall(node, rules)
 

@@ -1,6 +1,6 @@
-"""Delays each packet for a random time, which also reorders the packets.
+"""Delays each packet for a random time between two limits. If the limits differ, this also reorders the packets.
 
-Usage, within the node's network namespace: delay.py QUEUE MAXIMUM_MS SEED
+Usage, within the node's network namespace: delay.py MINIMUM_MS MAXIMUM_MS SEED
 
 The kernel announces the packets of an iptables `NFQUEUE` over a netlink socket, and delivers each one when this process
 sends its verdict. Rejected: `tc qdisc … netem`, which many kernels lack, above all those of containers and CI.
@@ -17,6 +17,9 @@ import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+
+# The netfilter queue that the script reads. Each network namespace has its own queues, so any number does.
+QUEUE = 7
 
 # From linux/netlink.h, linux/netfilter.h and linux/netfilter/nfnetlink_queue.h.
 NETLINK_NETFILTER = 12
@@ -125,17 +128,22 @@ def packet_ids_in_attributes(data: bytes) -> Iterator[int]:
         data = data[consumed:]
 
 
+def command(minimum_ms: int, maximum_ms: int, seed: int = 0) -> list[str]:
+    """The command that runs this script."""
+    return [sys.executable, __file__, str(minimum_ms), str(maximum_ms), str(seed)]
+
+
 def main() -> None:
-    queue_number, maximum_ms, seed = map(int, sys.argv[1:])
+    minimum_ms, maximum_ms, seed = map(int, sys.argv[1:])
     rng = random.Random(seed)
-    queue = PacketQueue(queue_number)
+    queue = PacketQueue(QUEUE)
     heap: list[DelayedPacket] = []
     while True:
         timeout = None
         if heap:
             timeout = max(heap[0].due - time.monotonic(), 0)
         for packet_id in queue.receive(timeout):
-            due = time.monotonic() + rng.uniform(0, maximum_ms) / 1000
+            due = time.monotonic() + rng.uniform(minimum_ms, maximum_ms) / 1000
             heapq.heappush(heap, DelayedPacket(due, packet_id))
         while heap and heap[0].due <= time.monotonic():
             packet = heapq.heappop(heap)
