@@ -1,0 +1,103 @@
+"""Restarts of all voters: clients lose no response.
+
+Each node has a host of its own, so it keeps its address, and the network between the voters can be slow. The voters are
+h1, h2 and h3. A *follower* is a member that does not vote, and forwards its writes.
+"""
+
+import contextlib
+import functools
+import itertools
+
+import pytest
+
+from unum_harness.commands import ExitStatus
+from unum_harness.waiting import repeating, until
+
+VOTERS = "h1,h2,h3"
+# In each direction, as across a continent. A stopping voter waits long enough for that distance.
+FAR_MILLISECONDS = 50
+# With two, one client's write is in flight while the other's is being answered.
+CLIENTS_PER_NODE = 2
+# In seconds. Without a pause, the clients of a stopped voter would take a core from the nodes.
+CLIENT_PAUSE = 0.01
+# A stopping voter gives forwarded writes 250 ms, and an overloaded machine can stall them for longer. So one restart
+# without an unknown outcome is enough. With more attempts, a voter that does not wait would often pass by chance.
+RESTART_ATTEMPTS = 3
+# The statuses which say that nothing was written, and that the write may or may not take effect.
+REFUSED = 503
+UNKNOWN = 504
+
+
+@contextlib.contextmanager
+def adding_at(nodes):
+    """Runs clients that add 1, and yields each node's growing list of responses. A lost response fails the test."""
+    responses = {node: [] for node in nodes}
+
+    def add(node):
+        # A node that refuses the connection has not got the request.
+        with contextlib.suppress(ConnectionRefusedError):
+            responses[node].append(node.add())
+
+    clients = [functools.partial(add, node) for node in nodes]
+    with repeating(*clients * CLIENTS_PER_NODE, interval=CLIENT_PAUSE):
+        yield responses
+
+
+def sums_in(responses):
+    return [response.json["value"] for response in responses if response.status == 200]
+
+
+def await_another_add(responses):
+    count_before = len(sums_in(responses))
+    until(lambda: len(sums_in(responses)) > count_before, description="another add succeeds")
+
+
+def adds_during_a_rolling_restart(cluster):
+    """Restarts each voter while clients add at every node. Returns each node's responses."""
+    *voters, _follower = cluster
+    with adding_at(cluster) as responses:
+        for voter in voters:
+            await_another_add(responses[voter])
+            assert voter.stop() == ExitStatus.SUCCESS
+            voter.start(keep_log=True)
+            cluster.await_voters()
+    return responses
+
+
+def count_unknown_outcomes(cluster):
+    """Makes one rolling restart, and asserts what must hold however slow the machine is."""
+    *_, follower = cluster
+    before = follower.linearizable_read().json["value"]
+
+    responses_by_node = adds_during_a_rolling_restart(cluster)
+
+    responses = list(itertools.chain(*responses_by_node.values()))
+    statuses = [response.status for response in responses]
+    # Only a voter may refuse an add, while it stops or starts.
+    assert set(statuses) <= {200, REFUSED, UNKNOWN}
+    assert REFUSED not in [response.status for response in responses_by_node[follower]]
+
+    sums = sums_in(responses)
+    unknown_count = statuses.count(UNKNOWN)
+    added = follower.linearizable_read().json["value"] - before
+    assert len(set(sums)) == len(sums)
+    assert len(sums) <= added <= len(sums) + unknown_count
+    return unknown_count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "options, delay_milliseconds",
+    [
+        pytest.param([], 0, id="plain"),
+        pytest.param(["--drain", "1"], 0, id="with a drain"),
+        pytest.param([], FAR_MILLISECONDS, id="far apart"),
+    ],
+)
+def test_a_rolling_restart_leaves_the_outcome_of_no_add_unknown(network, options, delay_milliseconds):
+    cluster = network.cluster(4, "--voters", VOTERS, *options, disks=True).await_voters()
+    *voters, _follower = cluster
+    if delay_milliseconds:
+        network.move_apart(voters, delay_milliseconds)
+
+    assert any(count_unknown_outcomes(cluster) == 0 for _ in range(RESTART_ATTEMPTS))
