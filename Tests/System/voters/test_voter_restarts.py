@@ -1,4 +1,4 @@
-"""Restarts of all voters: clients lose no response.
+"""Restarts of all voters: clients lose no response, and see no value that was already replaced.
 
 Each node has a host of its own, so it keeps its address, and the network between the voters can be slow. The voters are
 h1, h2 and h3. A *follower* is a member that does not vote, and forwards its writes.
@@ -26,6 +26,9 @@ RESTART_ATTEMPTS = 3
 # The statuses which say that nothing was written, and that the write may or may not take effect.
 REFUSED = 503
 UNKNOWN = 504
+
+
+# One voter at a time
 
 
 @contextlib.contextmanager
@@ -101,3 +104,60 @@ def test_a_rolling_restart_leaves_the_outcome_of_no_add_unknown(network, options
         network.move_apart(voters, delay_milliseconds)
 
     assert any(count_unknown_outcomes(cluster) == 0 for _ in range(RESTART_ATTEMPTS))
+
+
+# All voters at once
+
+
+def kill_all_after_a_write(cluster, value):
+    """Writes at the proposer, which is the first to learn the result. So no disk has had more time to store it."""
+    proposer = cluster[until(cluster.proposer)]
+    assert proposer.write(value)
+    for node in cluster:
+        node.process.kill()
+    cluster.kill()
+
+
+def reads_until_ready(cluster):
+    """Reads at every node until all are ready. Returns each state and value that it has seen: ("ready", "42")."""
+    reads = set()
+
+    def is_ready(node):
+        response = node.try_ask("GET /get")
+        state = response.headers.get("unum-state")
+        reads.add((state, response.successful_text))
+        return state == "ready"
+
+    # The list makes it ask every node each time.
+    until(lambda: all([is_ready(node) for node in cluster]), description="all voters are ready", interval=CLIENT_PAUSE)
+    return reads
+
+
+@pytest.mark.slow
+def test_voters_that_were_all_killed_after_a_write_are_never_ready_with_the_value_before(network):
+    """Do not let a starting node end its wait of 3 s as soon as it has heard from all members.
+
+    That brings a whole cluster back in 0.1 s, but with an old value. A disk stores a vote at once, and the agreed value
+    only a little later. So all voters can start with the value before, and hearing each other does not correct it. Only
+    their next poll does. Until then, an application would turn its switch back.
+    """
+    cluster = network.cluster(3, "--size", 3, "--voters", VOTERS, disks=True).await_voters()
+    # A node that remembers all members knows when it has heard from all.
+    until(lambda: all((node.variables["DATA_DIR"] / "members").exists() for node in cluster))
+    # The distance makes the poll last long enough for a client to see what comes before it.
+    network.move_apart(cluster, FAR_MILLISECONDS)
+
+    def restarts_with_the_value_before():
+        before = cluster[0].linearizable_read().json["value"]
+        agreed = before + 1
+        kill_all_after_a_write(cluster, agreed)
+
+        for node in cluster:
+            node.start(wait=False, keep_log=True)
+        reads = reads_until_ready(cluster)
+
+        assert ("ready", str(before)) not in reads
+        return ("unready", str(before)) in reads
+
+    # Retry, because on a busy machine the disks may store the agreed value before the kill.
+    until(restarts_with_the_value_before, timeout=60, description="a voter starts with the value before")
