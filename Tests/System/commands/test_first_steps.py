@@ -62,6 +62,18 @@ def test_a_local_cluster_serves_other_hosts_if_its_address_says_so(network, http
     until(lambda: "unum serve --token-file" in local.log())
 
 
+def test_a_local_cluster_does_not_wait_for_members_of_an_earlier_run(host):
+    # Keep the nodes apart, so that the first one stays unready, and says what it waits for.
+    host.drop("meta l4proto udp")
+    local = host.start("local", "--nodes", 2, wait=False)
+    until(lambda: "Ctrl-C" in local.log())
+
+    readiness = local.ask("GET /readyz")
+
+    # While a node waits for earlier members, it says only that it is starting.
+    assert "it has met 1 of the 2 nodes" in readiness.text
+
+
 @pytest.mark.parametrize(
     "arguments, advice",
     [
