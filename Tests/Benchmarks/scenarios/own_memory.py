@@ -6,10 +6,12 @@ Each situation is a function that starts its processes on a host, and returns th
 import ctypes
 import tempfile
 import time
+import uuid
 from pathlib import Path
 from typing import Any
 
 from scenarios.measuring import extract, read_response
+from unum_harness.cluster import is_formed
 from unum_harness.commands import run
 from unum_harness.hosts.loopback import Loopback
 from unum_harness.node import Node
@@ -17,6 +19,7 @@ from unum_harness.processes import Process, Sandbox
 from unum_harness.waiting import until
 
 WRITE_COUNT = 30_000  # Enough to fill the history many times, and to show a small leak in each write.
+DURABLE_WRITE_COUNT = 6000  # Fewer, because each write waits for two syncs in a row.
 WATCHER_COUNT = 1000  # Just below a node's default limit.
 SETTLE_SECONDS = 12  # A node returns free memory every ten seconds, and reads its certificate every two.
 
@@ -54,14 +57,39 @@ def idle_node(host: Loopback, program: str) -> Process:
     return start_node(host, program).process
 
 
-def after_writes(host: Loopback, program: str) -> Process:
-    node = start_node(host, program)
+def write_repeatedly(node: Node, count: int, query: str = "") -> None:
     connection = node.connect()
-    for value in range(WRITE_COUNT):
-        connection.send(f"POST /set/{value}")
+    for value in range(count):
+        connection.send(f"POST /set/{value}{query}")
         response = read_response(connection)
         assert response.status == 200, response
+
+
+def after_writes(host: Loopback, program: str) -> Process:
+    node = start_node(host, program)
+    write_repeatedly(node, WRITE_COUNT)
     return node.process
+
+
+def write_to_three_disks(host: Loopback, program: str) -> list[Node]:
+    """Returns the node that took the writes, and then its peers."""
+    options = ["--size=3", f"--cluster={uuid.uuid4().hex}"]
+    writer = host.start(*options, program=program, disk=True)
+    peers = [host.start(*options, f"--join={writer.address}", program=program, disk=True) for _ in range(2)]
+    nodes = [writer, *peers]
+    until(lambda: is_formed(nodes), description="the three nodes are one cluster")
+    write_repeatedly(writer, DURABLE_WRITE_COUNT, "?wait=all")
+    return nodes
+
+
+def durable_writer(host: Loopback, program: str) -> Process:
+    writer, *_ = write_to_three_disks(host, program)
+    return writer.process
+
+
+def durable_peer(host: Loopback, program: str) -> Process:
+    *_, peer = write_to_three_disks(host, program)
+    return peer.process
 
 
 def with_watchers(host: Loopback, program: str) -> Process:
@@ -90,6 +118,8 @@ def lock_with_tls(host: Loopback, program: str) -> Process:
 SITUATIONS = {
     "idle-node": idle_node,
     "after-writes": after_writes,
+    "durable-writer": durable_writer,
+    "durable-peer": durable_peer,
     "with-watchers": with_watchers,
     "after-watchers": after_watchers,
     "voter-with-tls": voter_with_tls,
