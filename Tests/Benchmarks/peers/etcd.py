@@ -108,10 +108,10 @@ class Member:
     def connect(self, method: str, timeout: float = 5) -> Channel:
         return Channel(self.endpoint, self.name, method, timeout)
 
-    def call(self, method: str, message: bytes = b"") -> bytes:
+    def call(self, method: str, message: bytes = b"", timeout: float = 5) -> bytes:
         """Makes one call on a new connection. The response is empty if the call fails."""
         try:
-            with contextlib.closing(self.connect(method)) as channel:
+            with contextlib.closing(self.connect(method, timeout)) as channel:
                 return channel.call(message)
         except OSError:
             return b""

@@ -8,7 +8,7 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -81,6 +81,15 @@ def extract(pattern: str, text: str) -> str:
 def percentile(values: Sequence[float], share: float) -> float:
     index = min(int(share * len(values)), len(values) - 1)
     return sorted(values)[index]
+
+
+def interleaved_medians(rounds: int, *sources: Iterator[float]) -> list[float]:
+    """Takes one sample from each source in each round, and returns each source's median."""
+    samples: dict[Iterator[float], list[float]] = {source: [] for source in sources}
+    for _ in range(rounds):
+        for source in sources:
+            samples[source].append(next(source))
+    return [statistics.median(samples[source]) for source in sources]
 
 
 def milliseconds_since(start: float) -> float:
