@@ -28,10 +28,12 @@ final class FakeNode: Sendable {
       .node(200, #"{"generation":\#(generation),"value":\#(value)}"#, state: state)
     }
 
-    /// A stream of `/watch` with this value, whose generation is the same number.
-    static func events(of value: Int, state: String = "ready") -> Reply {
-      .stream(head(state: state) + "event: value\ndata: {\"generation\":\(value),\"value\":\(value)}\n\n")
+    /// The head of a stream of `/watch`, and an event with this value, whose generation is the same number.
+    static func opening(of value: Int, state: String = "ready") -> String {
+      head(state: state) + "event: value\ndata: {\"generation\":\(value),\"value\":\(value)}\n\n"
     }
+
+    static func events(of value: Int, state: String = "ready") -> Reply { .stream(opening(of: value, state: state)) }
 
     /// An error response. `extraJSON` is appended to the members of its JSON object.
     static func problem(_ status: Int, _ reason: String, extraJSON: String = "", fields: String = "") -> Reply {

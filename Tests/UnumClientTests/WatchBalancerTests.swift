@@ -22,7 +22,9 @@ import UnumClient
   }
 
   @Test func `a second stream that reaches a connected node takes the first one's place`() async throws {
-    let balancer = try await balancer(of: [Self.cutOff, Self.connected])
+    // A heartbeat would end the first stream, even if the watch had not cancelled it.
+    let silentCutOff = FakeNode.Reply.hold(FakeNode.Reply.opening(of: 1, state: "cut_off"))
+    let balancer = try await balancer(of: [silentCutOff, Self.connected])
     let log = Log()
     let client = try client(balancer.address, log: log)
 
@@ -32,6 +34,17 @@ import UnumClient
 
     #expect(balancer.requests.count == 2)
     #expect(!log.contains("cancelled"))
+  }
+
+  @Test func `the watch reconnects when a stream that has taken another's place ends`() async throws {
+    let stopping = FakeNode.Reply.close(FakeNode.Reply.opening(of: 1))
+    let balancer = try await balancer(of: [Self.cutOff, stopping, Self.connected])
+    let client = try client(balancer.address)
+
+    async let _ = client.run()
+
+    try await eventually("the client has the third node's value") { client.current?.value == 2 }
+    withExtendedLifetime(balancer) {}
   }
 
   @Test func `a second stream that reaches no connected node is closed, and changes nothing`() async throws {
@@ -49,5 +62,18 @@ import UnumClient
     #expect(client.current?.value == 1)
     #expect(!log.contains("overloaded"))
     #expect(!log.contains("does not belong"))
+  }
+
+  /// A balancer of TCP chooses a node once for each connection.
+  @Test func `a second stream that is refused leaves no connection for the next one`() async throws {
+    let refusal = FakeNode.Reply.head(503, "Content-Length: 0\r\n").replacing("close", with: "keep-alive")
+    let replies = [Self.cutOff, .hold(refusal), Self.connected]
+    let balancer = try await balancer(of: replies)
+    let client = try client(balancer.address)
+
+    async let _ = client.run()
+    try await eventually("the client has the connected node's value") { client.current?.value == 2 }
+
+    #expect(balancer.connectionCount == replies.count)
   }
 }

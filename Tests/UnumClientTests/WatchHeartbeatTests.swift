@@ -38,6 +38,21 @@ import UnumClient
     #expect(!nodes[1].requests.contains { $0.contains("=site") })
   }
 
+  @Test func `a reader that recovers ends the stream that reports its failure`() async throws {
+    let node = try await FakeNode(.hold(Self.events))
+    var watch = try client(node.address).watchWithWarnings()
+    let report = NIOLockedValueBox<String?>("reader")
+    watch.failureReport = { report.withLockedValue { $0 } }
+    let unreadEvents = watch.makeAsyncIterator()
+    try await eventually("the node hears of the failure") { node.requests.contains { $0.contains("failing=reader") } }
+
+    report.withLockedValue { $0 = nil }
+
+    try await eventually("a stream without a report opens") { node.requests.contains { !$0.contains("failing=") } }
+    await node.waitForClosedConnections(1)
+    withExtendedLifetime(unreadEvents) {}
+  }
+
   @Test func `the first heartbeat waits until the reader works, and then goes out at once`() async throws {
     let node = try await FakeNode { $0.contains("alive=") ? .node(200, "") : .hold(Self.events) }
     var watch = try client(node.address) { $0.tuning.heartbeatInterval = .longerThanAnyTest }.watchWithWarnings()

@@ -10,7 +10,9 @@ import UnumClient
   @Test func `a node counts as connected while its stream is reopened`() async throws {
     // The connected node never answers the reopened stream.
     let connected = try await FakeNode { $0.contains("failing=") ? .hold("") : .events(of: 1) }
-    let cutOff = try await FakeNode(.events(of: 9, state: "cut_off"))
+    let cutOff = try await FakeNode { request in
+      request.contains("failing=") ? .events(of: 9, state: "cut_off") : .hold(FakeNode.Reply.head(state: "cut_off"))
+    }
     let report = NIOLockedValueBox<String?>(nil)
     let values = Collected<Int64>()
     let questionCount = NIOLockedValueBox(0)
@@ -26,13 +28,12 @@ import UnumClient
       try await eventually("the watch has the connected node's value") { values.all.last == 1 }
 
       report.withLockedValue { $0 = "reader" }
-      await connected.waitForClosedConnections(1)
+      try await eventually("both streams are reopened") { [connected, cutOff].allSatisfy { $0.requests.count == 2 } }
       // The watch asks for the report four times a second, so this outlasts its first two seconds.
       questionCount.withLockedValue { $0 = 0 }
       try await eventually("the watch has gone on") { questionCount.withLockedValue { $0 } > 12 }
     }
 
-    #expect(connected.requests.contains { $0.contains("failing=reader") })
-    #expect(values.all.last == 1)
+    #expect(values.all == [1])
   }
 }
