@@ -179,6 +179,30 @@ import UnumCore
     try await stop(b, c)
   }
 
+  // MARK: Stopping
+
+  @Test func `a voter turns forwarders away as soon as its drain is over`() async throws {
+    let a = try await start("a", voters: ["a"])
+    let d = try await start("d", voters: ["a"], joining: a)
+    try await waitForQuorum(on: d)
+
+    await a.node.beginDraining(for: .zero)
+
+    // d may still hold a forwarding token for one more operation.
+    try await eventually("d finds no voter") { (try? await d.node.readLinearizable(timeout: .seconds(1))) == nil }
+    try await stop(d, a)
+  }
+
+  @Test func `a voter's stop leaves time for the operations that are on their way to it`() async throws {
+    let timeAcrossContinent = Duration.milliseconds(250)
+    let a = try await start("a", voters: ["a"])
+    try await waitForQuorum(on: a)
+
+    let stopTime = try await ContinuousClock().measure { try await stop(a) }
+
+    #expect(stopTime >= timeAcrossContinent)
+  }
+
   // MARK: Starting
 
   @Test func `a voter restarts from its disk, but only with the same cluster settings`() async throws {
