@@ -104,6 +104,18 @@ import UnumText
       ])
   }
 
+  @Test func `the reporter does not decide the client's cluster`() async throws {
+    let first = try await FakeNode(Self.reply(Self.report(of: Self.stranger, cluster: "other")))
+    let sound = try await soundNode()
+    let client = try client(first.address, sound.address)
+
+    let status = try await client.status()
+
+    #expect(status.cluster == FakeNode.cluster)
+    #expect(client.cluster == nil)
+    withExtendedLifetime((first, sound)) {}
+  }
+
   @Test func `a member with a quorum gives the report, although another has an alarm`() async throws {
     let alarm = Alarm(.noQuorum, "n2 reaches no voter")
     let follower = try await FakeNode(Self.reply(Self.report(of: Self.n2, listing: [Self.n1], alarms: [alarm])))
