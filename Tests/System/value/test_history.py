@@ -351,6 +351,15 @@ def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition(star
     check_https_address_prevents_cleartext_requests_to_members(bridge)
 
 
+def test_the_history_command_leaves_out_an_address_of_another_cluster(start):
+    node = start(name="ours").await_writable()
+    stranger = start("--cluster", "other", name="stranger").await_writable()
+
+    result = unum(["history", "--json", node.url, stranger.url])
+
+    assert set(column(json.loads(result.stdout)["entries"], "node")) == {"ours"}
+
+
 def test_the_history_command_warns_about_a_dead_member_until_it_restarts(start):
     node = start(without_size=True).await_writable()
     other = start("--join", node.address, name="other")
