@@ -142,8 +142,13 @@ struct BrowserRules: Sendable {
   private func checkBrowser(_ request: RouteRequest, _ fields: BrowserFields) throws(RouteError) {
     let host = try allowedHost(of: request, for: "browsers")
     guard changesState(request) else { return }
-    guard let cause = reasonToRefuseWrite(fields, host) else { return }
-    throw RouteError(.forbidden, cause, remedy: "Write with a program such as curl")
+    if let cause = reasonToRefuseWrite(fields) {
+      throw RouteError(.forbidden, cause, remedy: "Write with a program such as curl")
+    }
+    guard let origin = fields.origin, !BrowserRules.isSame(origin, host) else { return }
+    throw RouteError(
+      .forbidden, "a browser sent this for a page of \(UntrustedText.visible(origin))",
+      remedy: "If that is this node's page behind a proxy, let the proxy forward Host, with its port")
   }
 
   /// Whether a request may change the value or an alarm. A watcher that gives its name may raise or clear an alarm.
@@ -161,16 +166,13 @@ struct BrowserRules: Sendable {
     return isLocalhost || names.contains(authority.host)
   }
 
-  private func reasonToRefuseWrite(_ fields: BrowserFields, _ host: Authority) -> String? {
+  private func reasonToRefuseWrite(_ fields: BrowserFields) -> String? {
     if fields.isPrefetch { return "a browser prefetched this link" }
     if fields.site == nil, fields.origin == nil {
       return "a browser may write only with POST, over HTTPS or to localhost"
     }
     if let site = fields.site, site != "same-origin", site != "none" {
       return "a browser sent this for a page of another site"
-    }
-    if let origin = fields.origin, !BrowserRules.isSame(origin, host) {
-      return "a browser sent this for a page of \(UntrustedText.visible(origin))"
     }
     return nil
   }

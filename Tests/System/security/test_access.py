@@ -444,6 +444,8 @@ def test_no_token_outweighs_accept_language_at_a_node_without_tokens(node):
 def test_the_refusal_of_a_host_name_says_how_to_allow_it(node):
     advice = node.ask("GET /get", FIREFOX, host="evil.example").text
     assert advice.index("forward Host") < advice.index("--allowed-host")
+    # A proxy may also put the node's IP address into Host, which then differs from the page's origin.
+    assert "forward Host" in node.ask("POST /set/1", "Origin: http://proxy.example").text
 
 
 def test_the_host_of_an_absolute_target_overrides_the_host_header(node):
