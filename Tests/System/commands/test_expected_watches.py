@@ -95,6 +95,10 @@ def test_a_watch_counts_from_its_first_success_and_through_the_first_run_after_a
     spawn(command)
     until(lambda: detail() == only_the_other)
 
+    # The run has a process group of its own, so it would outlive the test.
+    gate.touch()
+    until(lambda: not gate.exists())
+
 
 @pytest.mark.slow
 def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spawn):
