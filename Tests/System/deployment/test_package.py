@@ -358,22 +358,12 @@ def test_the_archive_has_working_units(machine):
 # The production guide, on several machines
 
 PRODUCTION = GUIDE / "Production.md"
-# The guide's blocks, in order.
-(
-    PREPARE,
-    START_NODE,
-    LIST_MEMBERS,
-    ADD_SWITCH,
-    TRY_SWITCH,
-    HAND_OUT_TOKEN,
-    REVOKE_TOKEN,
-    _CHECK_REVOCATION,  # test_runbooks.py runs this one.
-    PRINT_READ_TOKEN,
-    BACK_UP,
-    ERASE_VALUE,
-    CHECK_RESTORE,
-    CHECK_STATUS,
-) = blocks(PRODUCTION)
+RUNBOOKS = GUIDE / "Runbooks.md"
+MONITORING = GUIDE / "Monitoring.md"
+(PREPARE,) = blocks(PRODUCTION, "Prepare once")
+START_NODE, LIST_MEMBERS = blocks(PRODUCTION, "Start the cluster")
+ADD_SWITCH, TRY_SWITCH = blocks(PRODUCTION, "Add the switch")
+(CHECK_STATUS,) = blocks(PRODUCTION, "Check the cluster")
 MAINTENANCE_PAGE = "We will be back soon."
 NORMAL_PAGE = "Welcome."
 
@@ -500,20 +490,23 @@ def check_stopped_watch_is_reported(stopped_on, seen_by):
 
 def hand_out_and_revoke_token(hosts):
     client = hosts[0]
-    follow(client, HAND_OUT_TOKEN)
+    # test_runbooks.py runs the check.
+    hand_out, revoke, _check = blocks(GUIDE / "Security.md", "Hand out a token, and revoke it")
+    follow(client, hand_out)
 
-    run_on(hosts, REVOKE_TOKEN)
+    run_on(hosts, revoke)
 
     # The guide has put the token into /root/writer.
     reads = [f"unum get --secrets-dir /root/writer https://node{number}:8443" for number in (1, 2, 3)]
     until(lambda: not any(client.succeeds(read) for read in reads))
-    _, write_with_token = HAND_OUT_TOKEN
+    _, write_with_token = hand_out
     assert "refused the token" in client.run(f"cd /root; {write_with_token.line} 2>&1 || true")
 
 
 def add_prometheus(network, host, folder):
-    (configuration,) = code_samples(PRODUCTION, "yaml")
-    token = host.run(as_script(PRINT_READ_TOKEN))
+    (configuration,) = code_samples(MONITORING, "yaml")
+    (print_read_token,) = blocks(MONITORING, "Add Prometheus")
+    token = host.run(as_script(print_read_token))
     (folder / "prometheus.yaml").write_text("global: {scrape_interval: 1s}\n" + configuration)
     (folder / "unum.token").write_text(token)
     run(f"cp {ROOT}/deploy/monitoring/alerts.yaml setup/secrets/ca.crt .", cwd=folder)
@@ -541,15 +534,16 @@ def reboot_each(hosts):
 
 def drill_restore(hosts):
     first, second, third = hosts
-    (name_unit,) = blocks(GUIDE / "Runbooks.md", "Name the unit")
-    (restore,) = blocks(GUIDE / "Runbooks.md", "Restore a backup")
+    back_up, erase_value, check_restore = blocks(RUNBOOKS, "Drill a restore")
+    (name_unit,) = blocks(RUNBOOKS, "Name the unit")
+    (restore,) = blocks(RUNBOOKS, "Restore a backup")
 
-    follow(first, BACK_UP)
-    run_on(hosts, ERASE_VALUE)
+    follow(first, back_up)
+    run_on(hosts, erase_value)
     first.run('cd /root; cp "$(ls backup-* | tail -1)" backup')
     first.run("cd /root\n" + as_script(name_unit + restore))
 
-    follow(first, CHECK_RESTORE)
+    follow(first, check_restore)
     check_switch(third)
     # This line comes from the second host's watch, which has kept working through the restore.
     assert "succeeded, for the value 1" in second.journal()
@@ -647,8 +641,9 @@ def start_fourth_host(new_host, old_host, shop_folder):
 
 
 def join_rollout_cluster(new_host, old_host):
-    """Follows the last step of "Add a fourth host", whose commands are inline code."""
-    (paragraph,) = re.findall(r"For each further cluster.*?\n\n", PRODUCTION.read_text(), re.DOTALL)
+    """Follows the paragraph of Systemd.md on adding a host, whose commands are inline code."""
+    paragraphs = (GUIDE / "Systemd.md").read_text().split("\n\n")
+    (paragraph,) = [text for text in paragraphs if text.startswith("When you [add a host]")]
     pack, *start = re.findall("`(.+?)`", paragraph)
 
     old_host.run(f"cd /root; {pack}")
@@ -664,7 +659,7 @@ def remove_unum(host):
     host.run("unum set 1 --force --cluster shop")
     until(lambda: host.run("curl -s $(hostname)") == MAINTENANCE_PAGE)
 
-    for commands in blocks(GUIDE / "Runbooks.md", "Remove Unum"):
+    for commands in blocks(RUNBOOKS, "Remove Unum"):
         run_on([host], commands)
 
     assert host.run("curl -s $(hostname)") == NORMAL_PAGE

@@ -530,7 +530,7 @@ def test_a_client_can_write_at_each_step_of_turning_tls_on(start_cluster):
 @pytest.mark.parametrize("unit", ["unum"])
 def test_the_check_of_a_revocation_finds_the_host_that_was_off(tls_hosts):
     first, second, absent = tls_hosts
-    hand_out, revoke, check = blocks(GUIDE / "Production.md", "Hand out a token, and revoke it")
+    hand_out, revoke, check = blocks(GUIDE / "Security.md", "Hand out a token, and revoke it")
     first.type(hand_out)
 
     # The check passes only when all three hosts refuse the token.

@@ -51,8 +51,12 @@ RUN_ELSEWHERE = {
     r".* /etc/default/unum|systemctl enable --now unum": "test_systemd.py and test_package.py",
     r"systemd-sysusers|.*(unum[@-]rollout|rollout\.tar|--cluster rollout)": "test_systemd.py and test_package.py",
 }
-# test_readme.py runs these blocks.
-IN_CONTAINERS = list(blocks(ROOT / "README.md", "In containers"))
+# test_readme.py runs the blocks of the first section, and test_package.py and test_runbooks.py those of the others.
+BLOCKS_RUN_ELSEWHERE = [
+    *blocks(ROOT / "README.md", "In containers"),
+    *blocks(GUIDE / "Security.md", "Hand out a token, and revoke it"),
+    *blocks(GUIDE / "Monitoring.md", "Add Prometheus"),
+]
 
 
 def runs_elsewhere(command):
@@ -96,7 +100,7 @@ def test_commands_print_what_is_shown(path, network, tmp_path):
         return  # test_package.py and test_runbooks.py run these on three machines.
     reader = Reader(network, tmp_path)
     for commands in blocks(path):
-        if commands not in IN_CONTAINERS:
+        if commands not in BLOCKS_RUN_ELSEWHERE:
             reader.follow([command for command in commands if not runs_elsewhere(command)])
     reader.stop_nodes()
 
