@@ -19,6 +19,7 @@ from unum_harness.commands import ExitStatus, require_tool, run
 from unum_harness.documents import GUIDE, as_script, blocks, code_samples, dead_links, recipe_for_instance
 from unum_harness.hosts.systemd import booted
 from unum_harness.project import IMAGE_FILES, PROGRAM, ROOT
+from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import until
 
 # The first test on a clean system also waits for mmdebstrap, for up to 900 s.
@@ -362,8 +363,9 @@ RUNBOOKS = GUIDE / "Runbooks.md"
 MONITORING = GUIDE / "Monitoring.md"
 (PREPARE,) = blocks(PRODUCTION, "Prepare once")
 START_NODE, LIST_MEMBERS = blocks(PRODUCTION, "Start the cluster")
-ADD_SWITCH, TRY_SWITCH = blocks(PRODUCTION, "Add the switch")
-(CHECK_STATUS,) = blocks(PRODUCTION, "Check the cluster")
+(CONNECT_NGINX,) = blocks(PRODUCTION, "Connect the application")
+INSTALL_SCRIPT, THROW, LIFT, THROW_WITH_TIMER = blocks(PRODUCTION, "Throw, verify, lift")
+(CHECK_STATUS,) = blocks(PRODUCTION, "Keep it working")
 MAINTENANCE_PAGE = "We will be back soon."
 NORMAL_PAGE = "Welcome."
 
@@ -387,6 +389,9 @@ def test_the_production_guide_works_from_start_to_end(network, add_host, artifac
 
     shop_folder = prepare_once(artifacts, home=tmp_path)
     start_cluster_with_switch(hosts, shop_folder)
+    throw_with_timer(first)
+    follow(second, THROW + LIFT)
+    check_other_application_can_read_the_value(second)
     check_stopped_watch_is_reported(stopped_on=second, seen_by=first)
     hand_out_and_revoke_token(hosts)
     add_prometheus(network, first, shop_folder)
@@ -402,6 +407,41 @@ def test_the_production_guide_works_from_start_to_end(network, add_host, artifac
     start_fourth_host(fourth, first, shop_folder)
 
     remove_unum(second)
+
+
+def test_the_guides_switch_wins_over_a_cut_off_host_that_wrote_the_other_value(network, add_host, artifacts, tmp_path):
+    hosts = [add_host(number) for number in (1, 2, 3)]
+    first, second, cut_off = hosts
+    start_cluster_with_switch(hosts, prepare_once(artifacts, home=tmp_path))
+
+    for (write, *verify), other_value, page in (THROW, 0, MAINTENANCE_PAGE), (LIFT, 1, NORMAL_PAGE):
+        network.partition([first, second], [cut_off])
+        # The cut-off host writes more often, so it would win against a plain write.
+        assert exit_status(cut_off, f"shop-switch {other_value}") == ExitStatus.NOT_AS_ASKED
+        cut_off.run(f"unum set {other_value} --cluster shop")
+
+        assert exit_status(first, write.line) == ExitStatus.NOT_AS_ASKED
+        await_page([first, second], page)
+        assert page_of(cut_off) != page
+
+        network.heal()
+        follow(first, verify)
+
+
+def test_a_host_without_its_node_cannot_throw_the_switch_and_keeps_its_page(add_host, artifacts, tmp_path):
+    hosts = [add_host(number) for number in (1, 2, 3)]
+    first, second, stopped = hosts
+    start_cluster_with_switch(hosts, prepare_once(artifacts, home=tmp_path))
+    throw, *verify = THROW
+    stopped.run("systemctl stop unum")
+
+    assert exit_status(stopped, throw.line) == ExitStatus.NO_RESPONSE
+    assert exit_status(first, throw.line) == ExitStatus.NOT_AS_ASKED
+    await_page([first, second], MAINTENANCE_PAGE)
+    assert page_of(stopped) == NORMAL_PAGE
+
+    stopped.run("systemctl start unum")
+    follow(first, verify)
 
 
 def run_on(hosts, commands):
@@ -426,6 +466,18 @@ def error_of(host, command):
     return host.run(f"! {command} 2>&1")
 
 
+def exit_status(host, command):
+    return int(host.run(f"{command} >&2 && echo 0 || echo $?"))
+
+
+def page_of(host):
+    return host.run("curl -s $(hostname)")
+
+
+def await_page(hosts, page):
+    until(lambda: all(page_of(host) == page for host in hosts))
+
+
 def copy_setup(shop_folder, host):
     """Stands in for the guide's scp."""
     for path in (shop_folder / "setup").rglob("*"):
@@ -447,7 +499,7 @@ def check_switch(host, cluster_size=3):
     sites = " ".join(f"node{number}" for number in range(1, cluster_size + 1))
 
     def switch(value, expected_page):
-        until(lambda: host.succeeds(f"unum set {value} --force --wait {cluster_size} --cluster shop"))
+        until(lambda: host.succeeds(f"shop-switch {value}"))
         until(lambda: host.run(f"curl -s {sites} || true").splitlines() == [expected_page] * cluster_size)
 
     switch(1, MAINTENANCE_PAGE)
@@ -471,15 +523,32 @@ def prepare_once(artifacts, home):
 def start_cluster_with_switch(hosts, shop_folder):
     # Keep the number of commands per host from growing unnoticed.
     assert len(START_NODE) == 4
-    assert len(ADD_SWITCH) == 5
+    assert len(CONNECT_NGINX) == 5
+    assert len(INSTALL_SCRIPT) == 2
 
     for host in hosts:
         copy_setup(shop_folder, host)
     run_on(hosts, START_NODE)
     follow(hosts[0], LIST_MEMBERS)
-    run_on(hosts, ADD_SWITCH)
-    follow(hosts[0], TRY_SWITCH)
+    run_on(hosts, CONNECT_NGINX + INSTALL_SCRIPT)
     await_healthy(hosts[0])
+
+
+def throw_with_timer(host):
+    follow(host, THROW_WITH_TIMER)
+
+    stamp = Stamp.parse(host.run("unum get --etag --cluster shop"))
+    assert stamp.timer == Timer(milliseconds=1_800_000, then=0)
+
+
+def check_other_application_can_read_the_value(host):
+    """The guide's watch serves any user, and so does one with another name that runs no program."""
+    host.run("echo OPTIONS= > /etc/default/unum-watch@other; systemctl start unum-watch@other")
+
+    for watch in "maintenance", "other":
+        assert host.run(f"runuser -u nobody cat /var/lib/unum-watch/{watch}/value") == "0"
+
+    host.run("systemctl stop unum-watch@other")
 
 
 def check_stopped_watch_is_reported(stopped_on, seen_by):
@@ -630,7 +699,7 @@ def prepare_for_fourth_host(hosts, shop_folder):
 
 def start_fourth_host(new_host, old_host, shop_folder):
     copy_setup(shop_folder, new_host)
-    run_on([new_host], START_NODE + ADD_SWITCH)
+    run_on([new_host], START_NODE + CONNECT_NGINX + INSTALL_SCRIPT)
     check_switch(new_host, cluster_size=4)
     await_healthy(new_host)
     join_rollout_cluster(new_host, old_host)
@@ -656,11 +725,11 @@ def join_rollout_cluster(new_host, old_host):
 
 def remove_unum(host):
     """Follows the runbook while the site is closed. That must reopen the site, and leave no file behind."""
-    host.run("unum set 1 --force --cluster shop")
-    until(lambda: host.run("curl -s $(hostname)") == MAINTENANCE_PAGE)
+    host.run("shop-switch 1")
+    await_page([host], MAINTENANCE_PAGE)
 
     for commands in blocks(RUNBOOKS, "Remove Unum"):
         run_on([host], commands)
 
-    assert host.run("curl -s $(hostname)") == NORMAL_PAGE
-    assert host.run("find /etc /usr /var/lib -name '*unum*' -o -name after-watch.conf") == ""
+    assert page_of(host) == NORMAL_PAGE
+    assert host.run("find /etc /usr /var/lib -name '*unum*' -o -name after-watch.conf -o -name shop-switch") == ""
