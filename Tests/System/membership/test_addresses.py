@@ -214,6 +214,20 @@ def test_a_node_that_starts_while_its_first_seed_is_dead_finds_the_network_of_th
     assert DOCKER_ADDRESS in node.log()
 
 
+def test_with_the_production_guides_subnet_nodes_that_start_together_meet_without_their_first_seed(network):
+    guide = (ROOT / "deploy/docs/Production.md").read_text()
+    (subnet,) = re.findall("`ADVERTISE_ADDR=(.+?)`", guide)
+    hosts = [network.host("10.0.0.2/24"), network.host("10.0.0.3/24")]
+    for host in hosts:
+        add_default_route_through_docker(host)
+
+    nodes = [host.start("--join", "10.0.1.1,10.0.0.2,10.0.0.3", "--advertise", subnet) for host in hosts]
+
+    for node in nodes:
+        until(lambda: node.alive_addresses() == {"10.0.0.2:7946", "10.0.0.3:7946"})
+        assert DOCKER_ADDRESS not in node.log()
+
+
 def test_a_node_without_seeds_prefers_the_route_to_its_members_to_the_default_route(network):
     node = network.host("10.0.0.1/24").start()
     member = network.host("10.0.0.2/24").start("--join", node.address)
