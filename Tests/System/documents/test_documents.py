@@ -147,6 +147,17 @@ def test_commands_that_run_elsewhere_name_existing_files_and_options(path):
             check_names_exist(command.line)
 
 
+@each_document
+def test_each_write_of_a_switch_is_forced(path):
+    """Readers copy examples, and a plain write can lose to an earlier one on a cut-off host."""
+    if path.name == "Locks.md":
+        return  # There, 0 is a free lock.
+    for commands in blocks(path):
+        for command in commands:
+            if re.search(r"(unum set |/set/)[01]\b", command.line):
+                assert "force" in command.line
+
+
 def test_the_example_test_for_contributors_passes(network):
     (example,) = code_samples(ROOT / ".github/CONTRIBUTING.md", "python")
     definitions = {}
