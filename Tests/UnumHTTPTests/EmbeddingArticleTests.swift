@@ -15,7 +15,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
   @concurrent func handle(
     _ request: Request, context: Context, next: @concurrent (Request, Context) async throws -> Response
   ) async throws -> Response {
-    guard let stamp = store.current, stamp.value != 0 else { throw HTTPError(.serviceUnavailable) }
+    guard let stamp = store.current, stamp.value != 1 else { throw HTTPError(.serviceUnavailable) }
     return try await next(request, context)
   }
 }
@@ -33,7 +33,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
 
     try await app.test(.router) { client in
       let before = try await client.execute(uri: "/", method: .get)
-      try await node.set(0, force: true)
+      try await node.set(1, force: true)
       let after = try await client.execute(uri: "/", method: .get)
       #expect(before.status == .ok)
       #expect(after.status == .serviceUnavailable)
@@ -60,7 +60,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
     try await app.test(.router) { visitor in
       try await eventually("the client's service runs") { client.current != nil }
       let before = try await visitor.execute(uri: "/", method: .get)
-      try await client.set(0, force: true)
+      try await client.set(1, force: true)
       let after = try await visitor.execute(uri: "/", method: .get)
       #expect(before.status == .ok)
       #expect(after.status == .serviceUnavailable)
