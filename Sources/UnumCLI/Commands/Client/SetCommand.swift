@@ -9,6 +9,10 @@ struct SetCommand: AsyncParsableCommand {
     discussion: """
       A value is a 64-bit integer, such as 42, -1, 0x2a or 0b101010.
 
+      To throw a kill switch, force the write. Force the 0 that lifts it, too:
+
+      unum set 1 --force --wait all --cluster shop
+
       \(ClientOptions.commonHelp) With --wait, it is also 1 if a concurrent write has replaced the value.
 
       Status 3: the value may or may not be written, now or later. Check with unum get. A retry can undo somebody \
