@@ -279,10 +279,10 @@ def test_a_counter_survives_changes_of_voters_and_the_return_of_an_absent_voter(
     assert absent.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
 
 
-def restart_as_new_cluster(hosts, unit, **values):
-    """Follows steps 1 to 4 of "Turn voters on, or rename a cluster"."""
+def restart_as_new_cluster(hosts, unit, save=SAVE_OLD, **values):
+    """Follows steps 1 to 4 of "Turn voters on, or rename a cluster". The block `save` is step 2."""
     first = hosts[0]
-    first.type(CHECK_OLD + SAVE_OLD, unit=unit, **values)
+    first.type(CHECK_OLD + save, unit=unit, **values)
     for host in hosts:
         first.copy("new-variables", to=host)
         host.type(STOP_OLD, unit=unit)
@@ -317,6 +317,24 @@ def test_a_renamed_cluster_keeps_the_value_with_its_timer(start_cluster, unit):
     stamp = Stamp.parse(last.run("unum get --etag --cluster store"))
     assert stamp.value == -7
     assert stamp.timer == Timer(milliseconds=3_600_000, then=-1)
+
+
+@pytest.mark.release
+@each_unit
+def test_turning_voters_off_keeps_the_value_and_lets_a_lone_host_force_a_write(start_cluster, unit):
+    # A change of voters leaves such a stamp. Its generation is far ahead of the clock.
+    hosts = start_cluster(VOTERS=ALL_HOSTS, INITIAL_VALUE="180000000000000.0")
+    first, second, last = hosts
+    first.run("unum set 1 --force --wait all --timeout 20s --cluster shop")
+    (save,) = blocks(RUNBOOKS, "Turn voters off")
+
+    restart_as_new_cluster(hosts, unit, save)
+    poll(lambda: first.passes(CHECK_NEW), SETTLE_TIMEOUT)
+    first.type(WRITE_BACK + CHECK_NEW)
+
+    assert last.run("unum get --cluster shop") == "1"
+    power_off(first, second)
+    assert last.run("unum set 0 --force --cluster shop") == "0"
 
 
 def erase_value(hosts):
