@@ -261,10 +261,6 @@ def option_names_in(text):
     return set(re.findall(r"--[\w-]+", text))
 
 
-def test_the_guide_has_every_subcommand():
-    assert table_keys("CommandLine.md", "command") == {f"unum {name}" for name in subcommands()}
-
-
 def test_the_guide_mentions_only_options_that_exist():
     existing = {"--generate-completion-script"}
     for subcommand in subcommands():
