@@ -184,7 +184,7 @@ def test_every_graph_shows_only_the_selected_cluster(start, tmp_path):
     ],
 )
 def test_the_guides_query_counts_lost_writes(tmp_path, generations, lost_writes):
-    queries = code_samples(GUIDE / "Monitoring.md", "promql")
+    queries = code_samples(GUIDE / "Limits.md", "promql")
     (query,) = [query for query in queries if "unum_sets_total" in query]
     # Two nodes each accept ten writes a minute, one of them timed. A timed write takes two generations, so the
     # generation should rise by 22 a minute. It rises by 20, so 120 writes are lost in the hour.
