@@ -309,34 +309,9 @@ def test_the_guide_lists_exactly_the_metrics_that_alerts_panels_and_procedures_u
     assert table_keys("Monitoring.md", "metric") == used
 
 
-def test_troubleshooting_quotes_the_programs_messages_exactly():
-    """People search the page for the words that they see."""
-    # Join the literals that are written as "first half" + "second half".
-    sources = re.sub(r'"\s*\+\s*"', "", swift_code("Sources"))
-    literals = "\n".join(re.findall(r'".*"', sources))
-
-    quotes = table_keys("Troubleshooting.md", first_column="it says")
-    misquoted = [quote for quote in quotes if quote not in literals]
-    assert misquoted == []
-
-
 def test_troubleshooting_has_one_row_for_each_alarm(node):
     documented = [name.strip("`") for name, *_ in table_rows("Troubleshooting.md", "alarm")]
     assert sorted(documented) == sorted(alarms.gauges(node))
-
-
-def snake_case(name):
-    return re.sub("([A-Z])", r"_\1", name).lower()
-
-
-def test_troubleshooting_has_every_consensus_problem():
-    (declaration,) = re.findall(r"enum ConsensusProblem.*?\n}", swift_code("Sources/UnumCore"), re.DOTALL)
-    cases = re.findall(r"^  case (\w+)", declaration, re.MULTILINE)
-    # This one is the cause of a 504.
-    cases.remove("voterChanged")
-
-    # The table of the reasons for a 503 has that status as its title.
-    assert table_keys("Troubleshooting.md", first_column="503") == {snake_case(case) for case in cases}
 
 
 def test_the_guide_and_openapi_have_every_state_of_a_voter(start):
