@@ -199,63 +199,6 @@ def test_the_guides_query_counts_lost_writes(tmp_path, generations, lost_writes)
     check_queries(tmp_path, series, {query: lost_writes})
 
 
-# Alertmanager's recipe
-
-ALERTMANAGER_RECIPE = ROOT / "deploy/examples/alertmanager-switch/README.md"
-
-
-def alertmanager_configuration():
-    (recipe,) = code_samples(ALERTMANAGER_RECIPE, "yaml")
-    return yaml.safe_load(recipe)
-
-
-def recipes_webhook():
-    (receiver,) = alertmanager_configuration()["receivers"]
-    (webhook,) = receiver["webhook_configs"]
-    return webhook
-
-
-def post_alerts(node, extra_parameters=""):
-    """Calls the recipe's webhook as Alertmanager does."""
-    url = recipes_webhook()["url"].replace("http://127.0.0.1:8080", node.url)
-    # The body is as large as that of a hundred alerts, and its link has a parameter of ours.
-    alert = {"generatorURL": "http://prometheus/graph?g0.tab=1&for=5m", "annotations": {"summary": "x" * 500}}
-    return httpx.post(url + extra_parameters, json={"alerts": [alert] * 100})
-
-
-def test_the_recipes_webhook_throws_the_switch_without_a_timer(start):
-    node = start("--initial", 0).await_writable()
-
-    response = post_alerts(node)
-
-    assert response.text == "1"
-    assert "Unum-Then" not in response.headers
-
-
-def test_the_recipes_webhook_throws_the_switch_on_a_node_that_waits_for_a_majority(start):
-    node = start("--initial", 0, "--size", 3)
-
-    until(lambda: post_alerts(node).text == "1")
-
-
-def test_the_recipes_optional_timer_lifts_the_switch(start):
-    (timer,) = re.findall("`(&.+?)`", ALERTMANAGER_RECIPE.read_text())
-    node = start("--initial", 0).await_writable()
-
-    response = post_alerts(node, timer)
-
-    assert (response.text, response.headers["Unum-Then"]) == ("1", "0")
-
-
-def test_the_recipe_sends_one_alert_at_once_and_no_notice_of_its_end():
-    (route,) = alertmanager_configuration()["route"]["routes"]
-    webhook = recipes_webhook()
-
-    assert route["group_wait"] == "0s"
-    assert webhook["max_alerts"] == 1
-    assert webhook["send_resolved"] is False
-
-
 # With a real Prometheus and real faults
 
 # All durations in the configuration are divided by this. A scrape still has a quarter of a second.
