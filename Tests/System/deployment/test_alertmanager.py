@@ -16,6 +16,7 @@ RECIPE = ROOT / "deploy/examples/alertmanager-switch/README.md"
 UNPACKED_SHARE = ROOT / ".build-system/debian/usr/share"
 # Below the 30 s that Alertmanager waits by default before it first notifies.
 NOTIFICATION_TIMEOUT = 20
+LONG_AGO = "2020-01-01T00:00:00Z"
 
 
 def recipes_configuration():
@@ -49,6 +50,11 @@ class Alertmanager:
     def fire(self):
         self._post_alert()
 
+    def resolve(self):
+        """Ends the alert, and waits until Alertmanager acts on that."""
+        self._post_alert(endsAt=LONG_AGO)
+        until(lambda: re.search(r"flushing.*\[resolved\]", self.process.output()))
+
     def _post_alert(self, **times):
         # The link has a parameter of ours, which the node must not take from the webhook's body.
         alert = {"labels": {"alertname": "Errors"}, "generatorURL": "http://prometheus/graph?g0.tab=1&for=5m"}
@@ -78,6 +84,19 @@ def test_an_alert_throws_the_switch_on_a_node_that_waits_for_a_majority(host):
     node = host.start("--initial", 0, "--size", 3)
 
     Alertmanager(host).fire()
+
+    await_thrown_switch(node)
+
+
+def test_an_alert_that_returns_soon_after_its_end_throws_the_switch_again(host):
+    node = host.start("--initial", 0).await_writable()
+    alertmanager = Alertmanager(host)
+    alertmanager.fire()
+    await_thrown_switch(node)
+    alertmanager.resolve()
+    assert node.write(0)
+
+    alertmanager.fire()
 
     await_thrown_switch(node)
 
