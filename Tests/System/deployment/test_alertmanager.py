@@ -43,7 +43,8 @@ class Alertmanager:
 
         program = require_tool("prometheus-alertmanager")
         options = [f"--config.file={file}", f"--storage.path={directory}", "--cluster.listen-address="]
-        host.run(f"mount --bind '{UNPACKED_SHARE}' /usr/share")
+        if UNPACKED_SHARE.exists():
+            host.run(f"mount --bind '{UNPACKED_SHARE}' /usr/share")
         self.process = host.spawn([program, *options, "--log.level=debug"], log=directory / "alertmanager.log")
         until(lambda: ":9093 " in host.run("ss -tln"), description="Alertmanager listens")
 
@@ -53,7 +54,8 @@ class Alertmanager:
     def resolve(self):
         """Ends the alert, and waits until Alertmanager acts on that."""
         self._post_alert(endsAt=LONG_AGO)
-        until(lambda: re.search(r"flushing.*\[resolved\]", self.process.output()))
+        resolved = r"flushing.*\[resolved\]"
+        until(lambda: re.search(resolved, self.process.output()), description="Alertmanager logs the alert's end")
 
     def _post_alert(self, **times):
         # The link has a parameter of ours, which the node must not take from the webhook's body.
@@ -73,7 +75,7 @@ def await_thrown_switch(node):
 
 
 def test_an_alert_throws_the_switch_without_a_timer(host):
-    node = host.start("--initial", 0).await_writable()
+    node = host.start().await_writable()
 
     Alertmanager(host).fire()
 
@@ -89,7 +91,7 @@ def test_an_alert_throws_the_switch_on_a_node_that_waits_for_a_majority(host):
 
 
 def test_an_alert_that_returns_soon_after_its_end_throws_the_switch_again(host):
-    node = host.start("--initial", 0).await_writable()
+    node = host.start().await_writable()
     alertmanager = Alertmanager(host)
     alertmanager.fire()
     await_thrown_switch(node)
@@ -103,7 +105,7 @@ def test_an_alert_that_returns_soon_after_its_end_throws_the_switch_again(host):
 
 def test_the_optional_timer_lifts_the_switch(host):
     (timer,) = re.findall("`(&.+?)`", RECIPE.read_text())
-    node = host.start("--initial", 0).await_writable()
+    node = host.start().await_writable()
 
     Alertmanager(host, extra_parameters=timer).fire()
 
