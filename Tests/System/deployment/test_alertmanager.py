@@ -112,6 +112,13 @@ def test_the_optional_timer_lifts_the_switch(host):
     assert await_thrown_switch(node).headers["unum-then"] == "0"
 
 
+def test_the_route_repeats_within_the_optional_timer_and_lets_later_routes_page():
+    (route,) = recipes_configuration()["route"]["routes"]
+
+    assert route["repeat_interval"] == "10m"
+    assert route["continue"] is True
+
+
 def test_the_webhook_sends_one_alert_and_no_notice_of_its_end():
     webhook = webhook_of(recipes_configuration())
 
