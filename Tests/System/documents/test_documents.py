@@ -167,6 +167,13 @@ def test_the_example_test_for_contributors_passes(network):
     example_test(network=network)
 
 
+def test_the_readmes_containers_publish_their_ports_only_on_loopback():
+    """These nodes have no tokens, and Docker's rules bypass the host's firewall."""
+    addresses = re.findall(r" (?:-p|--publish) (\S+)", (ROOT / "README.md").read_text())
+
+    assert {address.split(":")[0] for address in addresses} == {"127.0.0.1"}
+
+
 # Links
 
 
