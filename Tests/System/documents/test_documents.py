@@ -158,6 +158,22 @@ def test_each_write_of_a_switch_is_forced(path):
                 assert "force" in command.line
 
 
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        pytest.param(r"exec unum set .*", id="the switch's script"),
+        pytest.param(r"(?m)^(?:\.Dl )?unum set [01]\b.*", id="the manual"),
+        pytest.param(r"\bset\([01]\b.*?\)", id="the Swift samples"),
+    ],
+)
+def test_writes_of_a_switch_outside_of_command_blocks_are_forced(pattern):
+    writes = re.findall(pattern, read_all([*DOCUMENTS, ROOT / "deploy/packaging/unum.1"]))
+
+    assert writes
+    for write in writes:
+        assert "force" in write
+
+
 def test_the_example_test_for_contributors_passes(network):
     (example,) = code_samples(ROOT / ".github/CONTRIBUTING.md", "python")
     definitions = {}
