@@ -26,6 +26,14 @@ struct SipHashTests {
     #expect(SipHash.hash(of: 0x0706_0504_0302_0100, key: Self.key) == 0x93F5_F579_9A93_2462)
   }
 
+  /// Otherwise a cookie for one IPv6 address would be valid for an address in another network.
+  @Test func `an address is hashed as its sixteen bytes and its port`() {
+    let address = Address(high: 0x0706_0504_0302_0100, low: 0x0F0E_0D0C_0B0A_0908, port: 0x1110)
+    let bytes = ArraySlice<UInt8>(0..<18)
+
+    #expect(SipHash.hash(of: address, key: Self.key) == SipHash.hash(of: bytes, key: Self.key))
+  }
+
   @Test func `keys for different purposes differ from each other and from their parent`() {
     let keys = [Self.key] + (0..<100).map { Self.key.derived(for: $0) }
     let halves = keys.flatMap { [$0.low, $0.high] }
