@@ -242,18 +242,22 @@ struct TimedWritesTests {
     #expect(!ack.sender.isAuthoritative)
   }
 
-  @Test func `a member that withholds its stamp does not count towards the majority`() {
+  @Test func `members that withhold their stamps do not count towards the majority`() {
     var fixture = NodeFixture { $0.size = 3 }
-    var peer = Peer(1)
-    // These two fields together mean that the stamp is withheld.
-    peer.stamp = .minimum
-    peer.isAuthoritative = false
-    fixture.join([peer], responding: false)
+    var peers = [Peer(1), Peer(2)]
+    for index in peers.indices {
+      // These two fields together mean that the stamp is withheld.
+      peers[index].stamp = .minimum
+      peers[index].isAuthoritative = false
+    }
+    fixture.join(peers, responding: false)
 
     // The test acks by hand, because a responding peer would adopt the node's stamp.
     for _ in 0..<40 {
       for ping in fixture.advance(by: .milliseconds(100)).sent(.ping) {
-        fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
+        for peer in peers where peer.address == ping.to {
+          fixture.receive(.ack, from: peer, nonce: ping.message.nonce)
+        }
       }
     }
 
