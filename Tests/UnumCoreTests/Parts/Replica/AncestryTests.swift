@@ -138,4 +138,22 @@ struct AncestryTests {
     #expect(ancestry.contains(write.tagged) == true)
     #expect(ancestry.contains(TaggedStamp(.initial)) == false)
   }
+
+  @Test func `a lineage whose forced write claims a later parent names no ancestor`() {
+    let laterParent = Stamp(generation: 9, value: 1)
+    let lineage = Lineage.unknown.forcedChild(of: laterParent, tag: 1)
+
+    #expect(lineage.decoded(at: 5).ancestors.isEmpty)
+  }
+
+  /// Otherwise a node that has ended the timer would take the forced write for a rival.
+  @Test func `a forced write on top of a timed write is also on top of its end`() throws {
+    let timed = StampWithLineage.initial.forcing(.timed(generation: 100, value: 1, seconds: 9, then: 0))
+    let end = try #require(timed.end)
+    var ancestry = Ancestry(of: .initial)
+
+    ancestry.follow(timed.forcing(Stamp(generation: 200, value: 2)))
+
+    #expect(ancestry.contains(end.tagged) == true)
+  }
 }
