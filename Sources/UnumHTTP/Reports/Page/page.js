@@ -20,6 +20,8 @@ const maximumSilence = 9000;
 let lastMembers = null, lastStatus = null;
 /** The cluster and the stamp that the page shows. */
 let cluster = null, shownStamp = "";
+/** Whether the cluster has voters. Until the node's first response, the page's own text says so. */
+let hasVoters = byId("voters").textContent !== "";
 
 const isDenied = response => response.status === 401 || response.status === 403;
 
@@ -84,6 +86,21 @@ function stampText({ generation, text, timer }) {
   return parts.join(".");
 }
 
+/** The day of the release, 2026-11-21, in microseconds since 1970. A lower generation is a count, not a time. */
+const earliestWriteTime = 1795219200000000;
+
+/** When a stamp was written; null if its generation does not say that. Voters count by one. */
+function writeTime(generation) {
+  if (hasVoters || generation < earliestWriteTime) return null;
+  return new Date(Math.floor(generation / 1000));
+}
+
+/** "written 2027-01-05T12:00:00.123Z" or "generation 7", as in `unum status`. */
+function writtenText(generation) {
+  const time = writeTime(generation);
+  return time ? `written ${time.toISOString()}` : `generation ${generation}`;
+}
+
 /** A time rounded up to seconds, as in "1h 29m 5s". */
 function timeText(time) {
   const seconds = Math.ceil(time / 1000);
@@ -140,8 +157,8 @@ function showNoValue() {
 
 /** The stream is quicker than /members, which may still report an earlier stamp. */
 function showWriter() {
-  const generation = shownStamp.split(".")[0] || "?";
-  let text = `Generation ${generation}`;
+  const written = shownStamp ? writtenText(Number(shownStamp.split(".")[0])) : "generation ?";
+  let text = written[0].toUpperCase() + written.slice(1);
   if (isShown(lastMembers?.stamp) && lastMembers.node.origin) text += `, ${lastMembers.node.origin}`;
   byId("origin").textContent = text;
 }
@@ -166,16 +183,14 @@ function writePath(button) {
     if (byId(name).value) query.set(name, byId(name).value);
   }
   const value = encodeURIComponent(byId("new").value.trim());
-  if (button === "add") return `/add/${value}?${query}`;
-  const force = byId("force").checked ? "&force" : "";
-  return `/set/${value}?${query}${force}`;
+  const route = button === "add" ? "add" : "set";
+  return `/${route}/${value}?${query}`;
 }
 
 function showWriteResult(response, result) {
   if (response.ok) {
     expectedStamp = null;
-    const kind = result.warning ? "bad" : "";
-    showReceipt(result.warning ?? copiesText(result), kind);
+    showReceipt(copiesText(result));
   } else if (result.shortfalls?.join() === "too_few_copies") {
     // The node's text speaks of required nodes, but only the page has asked for all of them.
     showReceipt(`Written, on ${result.copies} of ${result.wanted} nodes.`, "bad");
@@ -296,6 +311,12 @@ function textElement(tag, text, name) {
 
 function cell(text, name) { return textElement("td", text ?? "–", name); }
 
+/** When a member's value was written, or else its generation. Without voters, generation 0 was never written. */
+function generationText(generation) {
+  if (generation == null || (generation === 0 && !hasVoters)) return null;
+  return writeTime(generation)?.toISOString() ?? generation;
+}
+
 function row(member) {
   const element = document.createElement("tr");
   const role = member.role ? ` (${member.role})` : "";
@@ -304,8 +325,8 @@ function row(member) {
   name.append(...member.alarms.map(alarm => textElement("small", alarm)));
   element.append(
     name, cell(member.address, "more"), cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
-    cell(member.text, "copy"), cell(member.generation, "more copy"), cell(milliseconds(member.rtt_ms), "more"),
-    cell(copy, `copy ${member.convergence ?? ""}`));
+    cell(member.text, "copy"), cell(generationText(member.generation), "more copy"),
+    cell(milliseconds(member.rtt_ms), "more"), cell(copy, `copy ${member.convergence ?? ""}`));
   return element;
 }
 
@@ -334,10 +355,12 @@ function showMembers() {
 
 /** A node may come back without voters, at the same address. */
 function showVoters({ voters, voters_summary: summary }) {
-  for (const id of ["swap", "add", "read"]) byId(id).hidden = !summary;
-  // Voters put all writes in order, so there is nothing to force.
-  for (const label of byId("force").labels) label.hidden = Boolean(summary);
-  document.querySelector("label[for=new]").textContent = summary ? "Number" : "New value";
+  // The history has other columns with voters, so it must be drawn again.
+  if (hasVoters !== Boolean(summary)) shownHistory = "";
+  hasVoters = Boolean(summary);
+  for (const id of ["swap", "add", "read", "history-generation"]) byId(id).hidden = !hasVoters;
+  byId("generation-heading").textContent = hasVoters ? "Generation" : "Written";
+  document.querySelector("label[for=new]").textContent = hasVoters ? "Number" : "New value";
   byId("voters").textContent = summary ? `${summary}.` : "";
   byId("voters").className = voters.some(voter => voter.state !== "voting") ? "bad" : "";
 }
@@ -409,12 +432,13 @@ function trouble({ healthy, problems, alarms }) {
 }
 
 function showStatus(response) {
+  showVoters(response);
   showCluster(response.cluster);
   lastStatus = response;
   isFresh = isConnected;
   const { stamp, summary } = response;
   const problem = trouble(response);
-  const value = stamp ? `Value ${stamp.text}, generation ${stamp.generation}: ` : "";
+  const value = stamp ? `Value ${stamp.text}, ${writtenText(stamp.generation)}: ` : "";
   const count = `${value}${summary}.`;
   byId("copies").textContent = [count, ...response.notes.map(note => `Note: ${note}.`)].join(" ");
   byId("ring").setAttribute("aria-label", count);
@@ -547,9 +571,21 @@ function originText(entry) {
   return text;
 }
 
+/** When an entry's value was written, or else when the node got it. The generation of a timer's end is not its time. */
+function entryTime({ origin, stamp, time }) {
+  const written = origin === "timer" ? null : writeTime(stamp.generation);
+  return (written ?? new Date(time)).toLocaleString();
+}
+
+function overwrittenText(winner) {
+  const time = writeTime(winner.generation);
+  if (!time) return `overwritten by ${stampText(winner)}`;
+  return `overwritten by ${valueText(winner)}, written ${time.toLocaleString()}`;
+}
+
 function outcomeCell(entry) {
-  const loss = entry.outcome === "replaced" ? null : entry.outcome;
-  const outcome = entry.overwritten_by ? `overwritten by ${stampText(entry.overwritten_by)}` : loss;
+  const loss = entry.outcome;
+  const outcome = entry.overwritten_by ? overwrittenText(entry.overwritten_by) : loss;
   const repeats = entry.repeated_until;
   if (!repeats) return cell(outcome, loss ?? "none");
   const times = repeats.count === 1 ? "once" : `${repeats.count} times`;
@@ -566,12 +602,9 @@ function historyNote(response) {
 
 function historyRow(entry) {
   const element = document.createElement("tr");
-  element.append(
-    cell(new Date(entry.time).toLocaleString()),
-    cell(entry.stamp.generation, "more"),
-    cell(valueText(entry.stamp) + changedBitText(entry)),
-    cell(originText(entry)),
-    outcomeCell(entry));
+  element.append(cell(entryTime(entry)));
+  if (hasVoters) element.append(cell(entry.stamp.generation, "more"));
+  element.append(cell(valueText(entry.stamp) + changedBitText(entry)), cell(originText(entry)), outcomeCell(entry));
   return element;
 }
 
