@@ -72,7 +72,7 @@ RUN --mount=type=cache,id=unum-debug,target=/src/.build,sharing=locked \
 
 FROM scratch
 # The program's own version; a test compares them.
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 ARG SOURCE=
 ARG REVISION=
 LABEL org.opencontainers.image.title="unum" \

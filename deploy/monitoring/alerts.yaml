@@ -93,7 +93,8 @@ groups:
         labels:
           # With these alarms, clients are usually still served. An unknown alarm counts as critical.
           severity: >-
-            {{ if match "certificate_expiring|secrets_refused|disk_degraded|gossip_blocked" $labels.alarm -}}
+            {{ if match "certificate_expiring|secrets_refused|disk_degraded|gossip_blocked|clock_wrong"
+            $labels.alarm -}}
             warning{{ else }}critical{{ end }}
         annotations:
           summary: "{{ $labels.instance }} has the alarm {{ $labels.alarm }}"
@@ -146,7 +147,7 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} were overwritten"
           description: >-
-            Clients wrote to different nodes at the same time. Run unum history to see which writes were lost.
+            They lost to earlier writes. Check the clocks of all nodes, and run unum history to see which were lost.
       - alert: UnumSuspicions
         # Every node counts each suspicion, so the average counts it once, in a cluster of any size. A member that dies
         # raises one. More than two a minute mean that the network or the machines are in trouble.

@@ -109,6 +109,7 @@ tests:
       - {series: 'unum_alarm{instance="a",alarm="no_quorum"}', values: '0 1x7 0x10'}
       - {series: 'unum_alarm{instance="a",alarm="cut_off"}', values: '0x18'}
       - {series: 'unum_alarm{instance="b",alarm="certificate_expiring"}', values: '1x8 0x10'}
+      - {series: 'unum_alarm{instance="b",alarm="clock_wrong"}', values: '1x8 0x10'}
       - {series: 'unum_alarm{instance="b",alarm="of_a_later_release"}', values: '1x8 0x10'}
       - {series: 'unum_alarm{instance="c",alarm="disk_failed"}', values: '1x18'}
       - {series: 'unum_alarm{instance="c",alarm="key_change_unfinished"}', values: '1x18'}
@@ -128,6 +129,10 @@ tests:
           - exp_labels: {severity: warning, instance: b, alarm: certificate_expiring}
             exp_annotations:
               summary: "b has the alarm certificate_expiring"
+              description: "Run unum status on its host to see the cause and the next step."
+          - exp_labels: {severity: warning, instance: b, alarm: clock_wrong}
+            exp_annotations:
+              summary: "b has the alarm clock_wrong"
               description: "Run unum status on its host to see the cause and the next step."
       - {eval_time: 3m, alertname: UnumAlarm, exp_alerts: []}
   # Two nodes lose each other. Other clusters are fine: in the same job, and with the same name elsewhere.
@@ -192,7 +197,7 @@ tests:
             exp_annotations:
               summary: "Writes on a were overwritten"
               description: >-
-                Clients wrote to different nodes at the same time. Run unum history to see which writes were lost.
+                They lost to earlier writes. Check the clocks of all nodes, and run unum history to see which were lost.
       - {eval_time: 20m, alertname: UnumWritesOverwritten, exp_alerts: []}
   # One cluster is in trouble. In the other, many nodes count the same few suspicions.
   - interval: 1m
@@ -305,13 +310,13 @@ tests:
               summary: "a sees 4 members, which is more than the cluster's size"
               description: "Both sides of a partition may confirm a majority. Raise CLUSTER_SIZE on all nodes."
       - {eval_time: 15m, alertname: UnumSizeTooSmall, exp_alerts: []}
-  # After an outage, a cluster starts over in a new pod, until a write is forced. Another cluster keeps its value.
+  # After an outage, a cluster starts over in a new pod, until somebody writes. Another cluster keeps its value.
   - interval: 1m
     input_series:
       - {series: 'unum_generation{instance="a"}', values: '7 7 stale'}
       - {series: 'unum_ready{instance="a"}', values: '1 1 stale'}
       - {series: 'unum_cluster_info{instance="a",unum_cluster="shop"}', values: '1 1 stale'}
-      - {series: 'unum_generation{instance="new"}', values: '_x90 0x4 1800000000000'}
+      - {series: 'unum_generation{instance="new"}', values: '_x90 0x4 1800000000000000'}
       - {series: 'unum_ready{instance="new"}', values: '_x90 1x5'}
       - {series: 'unum_alarm{instance="new",alarm="cut_off"}', values: '_x90 0x5'}
       - {series: 'unum_cluster_info{instance="new",unum_cluster="shop"}', values: '_x90 1x5'}

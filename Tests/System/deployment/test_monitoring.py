@@ -17,7 +17,6 @@ import yaml
 
 from unum_harness import alarms
 from unum_harness.commands import ExitStatus, require_tool, run, write_secret
-from unum_harness.documents import GUIDE, code_samples
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.tools import clock
 from unum_harness.tools.strace import attached, strace
@@ -175,35 +174,12 @@ def test_every_graph_shows_only_the_selected_cluster(start, tmp_path):
     check_queries(tmp_path, series, nothing_for_shop | data_for_rollout)
 
 
-@pytest.mark.parametrize(
-    "generations, lost_writes",
-    [
-        pytest.param("0+20x60", [sample(120)], id="plain"),
-        # A forced write raises the generation to the time in milliseconds. The query must then show nothing.
-        pytest.param("0+20x30 1800000000000+20x29", [], id="forced"),
-    ],
-)
-def test_the_guides_query_counts_lost_writes(tmp_path, generations, lost_writes):
-    queries = code_samples(GUIDE / "Limits.md", "promql")
-    (query,) = [query for query in queries if "unum_sets_total" in query]
-    # Two nodes each accept ten writes a minute, one of them timed. A timed write takes two generations, so the
-    # generation should rise by 22 a minute. It rises by 20, so 120 writes are lost in the hour.
-    metrics = {"unum_sets_total": "0+10x60", "unum_timed_sets_total": "0+1x60", "unum_generation": generations}
-    series = {}
-    for name, values in metrics.items():
-        series[name + '{job="unum",instance="a"}'] = values
-        series[name + '{job="unum",instance="b"}'] = values
-        # The query must ignore other clusters.
-        series[name + '{job="unum-rollout",instance="c"}'] = "0+99x60"
-
-    check_queries(tmp_path, series, {query: lost_writes})
-
-
 # With a real Prometheus and real faults
 
 # All durations in the configuration are divided by this. A scrape still has a quarter of a second.
 SPEEDUP = 20
 MILLISECONDS_PER_UNIT = {"s": 1000, "m": 60_000, "h": 3_600_000}
+MICROSECONDS_PER_SECOND = 1_000_000
 SECONDS_PER_DAY = 86_400
 CONNECTION_LIMIT = 1024
 # A missing label, an error in the template, or a number that is not rounded.
@@ -343,6 +319,13 @@ def check_rolling_restart(prometheus, nodes, after_start=None):
     assert prometheus.query('count_over_time(ALERTS{alertstate="firing", alertname!="UnumSuspicions"}[1h])') == []
 
 
+def write_ahead_of_the_clock(node, value):
+    """Leaves a generation that is ten seconds ahead. It is a write, because a notify's stamp has no known age."""
+    generation = int((time.time() + 10) * MICROSECONDS_PER_SECOND)
+    assert node.ask(f"POST /notify/{value}/{generation}").status == 200
+    assert node.write(value)
+
+
 def check_sequential_faults(prometheus, nodes, network):
     left_half = nodes[:2]
     right_half = nodes[2:4]
@@ -352,8 +335,10 @@ def check_sequential_faults(prometheus, nodes, network):
     network.partition(left_half, right_half)
     prometheus.await_alerts("UnumDown", "UnumMembersDiffer", "UnumMembersMissing", "cut_off")
 
+    # The later write loses, because the other side's generation is ahead of the clock.
+    prometheus.allow("clock_wrong")
+    write_ahead_of_the_clock(right_half[0], 0)
     assert left_half[0].write(1)
-    assert right_half[0].write(2)
     network.heal()
     prometheus.await_alerts("UnumWritesOverwritten")
 
@@ -366,7 +351,8 @@ def check_sequential_faults(prometheus, nodes, network):
     seconds_ahead = 2 * SECONDS_PER_DAY + 15
     library = clock.copy_library(network.directory / "faketime.so")
     last_node.start(**clock.variables(LD_PRELOAD=library, FAKETIME=f"+{seconds_ahead}s"))
-    prometheus.await_alerts("UnumClocksDiffer")
+    prometheus.await_alerts("UnumClocksDiffer", "clock_wrong")
+    last_node.start()
 
 
 @contextlib.contextmanager
@@ -454,7 +440,7 @@ def test_each_alert_fires_only_during_its_fault_and_every_graph_has_data(network
 
 
 @pytest.mark.slow
-def test_a_lost_value_fires_an_alert_until_a_write_is_forced(network):
+def test_a_lost_value_fires_an_alert_until_the_next_write(network):
     (node,) = network.cluster(1, "--size", 1)
     until(lambda: node.write(1))
     prometheus = Prometheus(network, target_count=1)
@@ -465,7 +451,7 @@ def test_a_lost_value_fires_an_alert_until_a_write_is_forced(network):
     node.start()
     prometheus.await_alerts("UnumValueLost")
 
-    assert node.ask("POST /set/1?force").status == 200
+    assert node.ask("POST /set/1").status == 200
     until(lambda: not prometheus.firing())
 
 

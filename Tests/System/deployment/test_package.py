@@ -416,7 +416,7 @@ def test_the_guides_switch_wins_over_a_cut_off_host_that_wrote_the_other_value(n
 
     for (write, *verify), other_value, page in (THROW, 0, MAINTENANCE_PAGE), (LIFT, 1, NORMAL_PAGE):
         network.partition([first, second], [cut_off])
-        # The cut-off host writes more often, so it would win against a plain write.
+        # The cut-off host writes more often, but earlier.
         assert exit_status(cut_off, f"shop-switch {other_value}") == ExitStatus.NOT_AS_ASKED
         cut_off.run(f"unum set {other_value} --cluster shop")
 

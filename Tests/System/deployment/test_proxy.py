@@ -11,7 +11,6 @@ import pytest
 
 from unum_harness.commands import require_tool, run
 from unum_harness.documents import GUIDE, code_samples
-from unum_harness.stamp import Stamp
 from unum_harness.tools.strace import FOREVER, syncs_take
 from unum_harness.waiting import until
 
@@ -174,9 +173,14 @@ def test_an_event_stream_passes_through_the_proxy(client):
         assert next(values) == "9"
 
 
+def accepted_writes(nodes):
+    return sum(node.metrics()["unum_sets_total"] for node in nodes)
+
+
 def test_each_write_is_applied_once_when_the_backend_has_just_lost_power(client, nodes):
     node = backend_of(client, nodes)
-    generation = node.stamp().generation
+    others = [other for other in nodes if other is not node]
+    writes_before = accepted_writes(others)
 
     power_off(node)
     assert_value(client.post("/set/1?wait=2"), 1)
@@ -184,26 +188,29 @@ def test_each_write_is_applied_once_when_the_backend_has_just_lost_power(client,
     assert_value(client.put("/set/3?wait=2"), 3)
     assert_value(client.post("/set/4?wait=2"), 4)
 
-    assert backend_of(client, nodes).stamp() == Stamp(generation + 4, value=4)
+    assert backend_of(client, nodes).value() == "4"
+    assert accepted_writes(others) == writes_before + 4
 
 
 def test_the_proxy_does_not_retry_a_write_that_has_reached_a_node(client, nodes):
     node = backend_of(client, nodes)
-    # The witness is a node that keeps running. A repeated write would raise its generation twice.
+    # The witness is a node that keeps running. A repeated write would give it another stamp.
     witness, paused = [other for other in nodes if other is not node]
-    after_one_write = Stamp(node.stamp().generation + 1, value=11)
+    writes_before = accepted_writes([witness, paused])
     # The write waits for all three nodes, so this keeps its request open.
     paused.process.pause()
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         # Proxies are most willing to repeat a GET.
         response = pool.submit(client.get, "/set/11?wait=3&timeout=60s")
-        until(lambda: witness.stamp() == after_one_write)
+        until(lambda: witness.value() == "11")
+        after_one_write = witness.stamp()
         node.kill()
         paused.process.resume()
 
     assert response.result().status_code == 502
     assert witness.stamp() == after_one_write
+    assert accepted_writes([witness, paused]) == writes_before
 
 
 def test_a_client_and_its_stream_leave_a_node_that_is_cut_off(network, client, nodes):
@@ -258,7 +265,7 @@ def test_a_client_leaves_a_node_whose_disk_hangs(client, nodes):
         # The node probes its disk every 30 s, and reports a probe that has hung for 10 s.
         until(lambda: backend_of(client, nodes) is not node, timeout=90, interval=1)
 
-        assert_value(client.post("/set/1?force"), 1)
+        assert_value(client.post("/set/1"), 1)
 
 
 def has_slow_disk(node):

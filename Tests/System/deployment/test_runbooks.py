@@ -9,12 +9,14 @@ to a new one, "shop2". If an old host returns, both sides raise the alarm `seed_
 import contextlib
 import itertools
 import re
+import time
 
 import pytest
 
-from unum_harness.commands import require_tool
-from unum_harness.documents import GUIDE, Command, blocks
+from unum_harness.commands import require_tool, run
+from unum_harness.documents import GUIDE, Command, as_script, blocks
 from unum_harness.hosts.systemd import booted
+from unum_harness.project import PROGRAM
 from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
@@ -321,11 +323,11 @@ def test_a_renamed_cluster_keeps_the_value_with_its_timer(start_cluster, unit):
 
 @pytest.mark.release
 @each_unit
-def test_turning_voters_off_keeps_the_value_and_lets_a_lone_host_force_a_write(start_cluster, unit):
-    # A change of voters leaves such a stamp. Its generation is far ahead of the clock.
-    hosts = start_cluster(VOTERS=ALL_HOSTS, INITIAL_VALUE="180000000000000.0")
+def test_turning_voters_off_keeps_the_value_and_lets_a_lone_host_write(start_cluster, unit):
+    # A change of voters leaves such a variable, which a cluster without voters refuses.
+    hosts = start_cluster(VOTERS=ALL_HOSTS, INITIAL_VALUE="1800000000000000.0")
     first, second, last = hosts
-    first.run("unum set 1 --force --wait all --timeout 20s --cluster shop")
+    first.run("unum set 1 --wait all --timeout 20s --cluster shop")
     (save,) = blocks(RUNBOOKS, "Turn voters off")
 
     restart_as_new_cluster(hosts, unit, save)
@@ -334,7 +336,7 @@ def test_turning_voters_off_keeps_the_value_and_lets_a_lone_host_force_a_write(s
 
     assert last.run("unum get --cluster shop") == "1"
     power_off(first, second)
-    assert last.run("unum set 0 --force --cluster shop") == "0"
+    assert last.run("unum set 0 --cluster shop") == "0"
 
 
 def erase_value(hosts):
@@ -394,10 +396,25 @@ def test_voters_that_are_restored_twice_from_one_backup_repeat_no_token(start_cl
         assert earlier < later
 
 
+def test_a_recovery_without_the_stamp_begins_above_the_generations_of_a_cluster_without_voters(start, tmp_path):
+    """Voters that were turned on later count on from such a generation, which is a time in microseconds."""
+    node = start().await_writable()
+    assert node.write(0)
+    generation = node.stamp().generation
+    (tmp_path / "backup").write_text("0.0\n")
+    # The runbook's clock has whole seconds.
+    until(lambda: int(time.time()) * 1_000_000 > generation)
+
+    run(["bash", "-ec", f'unum() {{ "{PROGRAM}" "$@"; }}\n{as_script(PREPARE)}'], cwd=tmp_path)
+
+    _, _, initial = (tmp_path / "shop2/variables").read_text().partition("INITIAL_VALUE=")
+    assert Stamp.parse(initial.strip()).generation > generation
+
+
 def write_ten_years_ahead(host, value):
-    """Sends a stamp whose generation is the time in ten years, in milliseconds."""
+    """Sends a stamp whose generation is the time in ten years, in microseconds."""
     token = host.run("""awk '$1 == "write" { print $2 }' secrets/tokens""")
-    generation = int(host.run("date -d '10 years' +%s")) * 1000
+    generation = host.run("date -d '10 years' +%s%6N")
     host.run(f"curl -f -X POST -H 'Authorization: Bearer {token}' localhost:8080/notify/{value}/{generation}")
 
 
@@ -407,7 +424,7 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     hosts = start_cluster()
     first, second, absent = hosts
     write_ten_years_ahead(first, value=5)
-    await_alarm(hosts, "cannot_force")
+    await_alarm(hosts, "clock_wrong")
     # By default, a watch follows the node of unum.service.
     has_watch = unit == "unum"
     if has_watch:
@@ -422,9 +439,11 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     await_alarms_of_two_clusters(new=[first, second], old=[absent])
     rejoin([absent], members=[first, second])
 
-    # The value has survived, and a forced write works again.
+    # The value has survived, and the generation is the time again.
     absent.await_value(5)
-    assert absent.output("unum set 6 --force --cluster shop2") == "6"
+    assert absent.output("unum set 6 --cluster shop2") == "6"
+    stamp = Stamp.parse(absent.run("unum get --etag --cluster shop2"))
+    assert stamp.generation <= int(absent.run("date -d '1 second' +%s%6N"))
     if has_watch:
         until(lambda: first.run("cat /var/lib/unum-watch/file/value") == "6")
 

@@ -103,7 +103,8 @@ def test_the_watchdog_restarts_a_node_only_if_it_hangs(machine):
     # A working node keeps running, also through a reload.
     machine.run("systemctl reload unum")
     assert machine.ask("GET /set/6?wait=2").successful_text == "6"
-    until(lambda: machine.unit_property("StatusText") == "Value 6, generation 1; 2 of 2 members active")
+    expected_status = r"Value 6, written \d{4}-\d\d-\d\dT[\d:.]+Z; 2 of 2 members active"
+    until(lambda: re.fullmatch(expected_status, machine.unit_property("StatusText")))
     time.sleep(WATCHDOG_SECONDS + 1)
     assert machine.unit_property("MainPID") == pid
 

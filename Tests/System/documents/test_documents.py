@@ -147,31 +147,17 @@ def test_commands_that_run_elsewhere_name_existing_files_and_options(path):
             check_names_exist(command.line)
 
 
-@each_document
-def test_each_write_of_a_switch_is_forced(path):
-    """Readers copy examples, and a plain write can lose to an earlier one on a cut-off host."""
-    if path.name == "Locks.md":
-        return  # There, 0 is a free lock.
-    for commands in blocks(path):
-        for command in commands:
-            if re.search(r"(unum set |/set/)[01]\b", command.line):
-                assert "force" in command.line
+def test_only_the_script_for_an_emergency_forces_a_write():
+    """Readers copy examples, and a forced write skips the wait in which a node compares its clock."""
+    commands = []
+    for path in DOCUMENTS:
+        for block in blocks(path):
+            commands += [command.line for command in block]
+    manual = (ROOT / "deploy/packaging/manual-end.mdoc").read_text().splitlines()
 
+    (forced,) = [line for line in commands + manual if re.search(r"(--|[?&])force\b", line)]
 
-@pytest.mark.parametrize(
-    "pattern",
-    [
-        pytest.param(r"exec unum set .*", id="the switch's script"),
-        pytest.param(r"(?m)^(?:\.Dl )?unum set [01]\b.*", id="the manual"),
-        pytest.param(r"\bset\([01]\b.*?\)", id="the Swift samples"),
-    ],
-)
-def test_writes_of_a_switch_outside_of_command_blocks_are_forced(pattern):
-    writes = re.findall(pattern, read_all([*DOCUMENTS, ROOT / "deploy/packaging/unum.1"]))
-
-    assert writes
-    for write in writes:
-        assert "force" in write
+    assert forced.endswith("/usr/local/bin/shop-switch")
 
 
 def test_the_example_test_for_contributors_passes(network):

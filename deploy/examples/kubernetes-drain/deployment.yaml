@@ -30,7 +30,7 @@ spec:
           image: busybox:1.37
           command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
         - name: unum
-          image: unum:0.1.0
+          image: unum:0.2.0
           imagePullPolicy: IfNotPresent
           args: [--cluster, shop, --join, shop-peers, --initial, "0"]
           # A pod is ready only while all of its containers are.

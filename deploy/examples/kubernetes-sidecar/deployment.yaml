@@ -22,7 +22,7 @@ spec:
       initContainers:
         # With this restart policy it is a sidecar: it starts before the application, and stops after it.
         - name: unum
-          image: unum:0.1.0
+          image: unum:0.2.0
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: [watch, "unum:80", --file, /run/unum/value]

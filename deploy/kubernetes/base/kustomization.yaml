@@ -17,4 +17,4 @@ images:
   - name: unum
     # A version, not `latest`: all nodes run the same program, whenever their machines pulled it, and an upgrade is a
     # change that can be rolled back. A test compares the tag with the program's version.
-    newTag: 0.1.0
+    newTag: 0.2.0
