@@ -279,7 +279,7 @@ class Client:
         return self.ask(f"POST /add/{amount}", ACCEPT_JSON, *headers)
 
     def await_writable(self, *headers: Header) -> Self:
-        """Tries to write 42 until the node accepts the write. A new node then holds the stamp 1.42."""
+        """Tries to write 42 until the node accepts the write."""
         until(lambda: self.ask("POST /set/42", *headers).status == 200)
         return self
 

@@ -29,7 +29,7 @@ class ExitStatus(enum.IntEnum):
     NO_RESPONSE = 2
     UNKNOWN_OUTCOME = 3  # The write may or may not have been applied.
     CONFLICT = 4  # The current value does not allow the write.
-    NOT_AS_ASKED = 5  # The value was written, but it could not be forced, or too few members have confirmed it.
+    NOT_AS_ASKED = 5  # The value was written, but too few members have confirmed it.
     USAGE = 64
     WRONG_DISK = 65
 

@@ -39,7 +39,7 @@ STARTS_NODES = r"unum (local|serve|--(?!version|help))"
 VARYING_PATTERNS = [
     r"\d{4}-\d\d-\d\dT[\d:.]+Z",  # A timestamp.
     r"(?<=\d:)\d{5}\b",  # A port that the kernel has picked.
-    r"(?<!Hash )\b[0-9a-f]{16}\b",  # An incarnation or a key's name, but not the simulator's hash.
+    r"(?<!Hash )\b[0-9a-f]{16}\b",  # A generation, an incarnation or a key's name, but not the simulator's hash.
     r"[\d.]+ ms(?= current)",  # A member's round-trip time.
     r'(?<="waited_ms":)[\d.]+',  # How long a write has waited.
     r"(?<=Speed )[\d.]+",  # The simulator's speed.

@@ -1,7 +1,16 @@
-"""The whole state of a cluster: a generation, a value, and perhaps a timer. It mirrors `Stamp` in UnumTypes."""
+"""The whole state of a cluster: a generation, a value, and perhaps a timer. It mirrors `Stamp` in UnumTypes.
+
+Without voters, a write's generation is the cluster's clock in microseconds since 1970. Voters count by one.
+"""
 
 import dataclasses
+import datetime
 import functools
+
+
+def generation_at(unix_time: float) -> int:
+    """The generation that a cluster without voters gives a write at this time, such as `time.time()`."""
+    return int(unix_time * 1_000_000)
 
 
 @dataclasses.dataclass(frozen=True, order=True)
@@ -42,6 +51,12 @@ class Stamp:
 
     def __lt__(self, other: "Stamp") -> bool:
         return self.parts < other.parts
+
+    @property
+    def written(self) -> str:
+        """The generation as the time that people see, such as "2027-01-05T12:00:00.123Z"."""
+        time = datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=self.generation)
+        return time.isoformat(timespec="milliseconds") + "Z"
 
     @property
     def parts(self) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""Skews the wall clock of one process, with libfaketime.
+"""Gives one process wrong clocks: a fixed skew with libfaketime, or an `AdjustableClock`.
 
 The kernel has a single wall clock for all processes; time namespaces only offset the clocks that count from boot.
 So libfaketime is preloaded, and intercepts the program's calls to the C library. The monotonic clock stays right, as
@@ -7,9 +7,13 @@ it does on a machine whose time is set wrong.
 
 import glob
 import re
+import struct
+import tempfile
 import time
 from datetime import UTC, datetime
 from pathlib import Path
+
+from unum_harness.commands import require_tool, run
 
 # Where Debian, Ubuntu and Fedora put the library.
 LIBRARY_PATTERNS = ["/usr/lib*/faketime/libfaketimeMT.so.1", "/usr/lib/*/faketime/libfaketimeMT.so.1"]
@@ -62,3 +66,25 @@ def shows(log: str, seconds: float) -> bool:
         if abs(logged_time - expected_time) < TOLERANCE:
             return True
     return False
+
+
+class AdjustableClock:
+    """The clocks of a machine, which a test can set while its node runs. Start the node with `variables`.
+
+    It needs a C compiler. Rejected: libfaketime, which cannot move the uptime without also moving the clock of timers.
+    """
+
+    def __init__(self, directory: Path, wall: float = 0) -> None:
+        directory = Path(tempfile.mkdtemp(prefix="clock-", dir=directory))
+        preloaded = directory / "clock.so"
+        run([require_tool("cc"), "-shared", "-fPIC", "-o", preloaded, Path(__file__).with_name("adjustable_clock.c")])
+        self._offsets = directory / "offsets"
+        self._offsets.touch()
+        self.variables = {"LD_PRELOAD": str(preloaded), "CLOCK_OFFSETS": str(self._offsets)}
+        self.set(wall)
+
+    def set(self, wall: float, uptime: float = 0) -> None:
+        """Puts the wall clock and the time since boot this many seconds ahead of the true ones."""
+        # Write in place, because the process has mapped the file.
+        with self._offsets.open("r+b") as file:
+            file.write(struct.pack("qq", int(wall * 1e9), int(uptime * 1e9)))

@@ -10,6 +10,7 @@ from unum_harness.commands import run
 from unum_harness.node import Node
 from unum_harness.processes import Process
 from unum_harness.project import IS_SHIPPED
+from unum_harness.stamp import Stamp
 
 # The connections that a node accepts above its limit, so that probes get through.
 SPARE_CONNECTIONS = 64
@@ -37,17 +38,18 @@ WORST_REQUESTS = {
 def peak_with_all_connections_in_use(node: Node, kind: str, connect: Callable[..., Connection]) -> float:
     """Fills the node with watchers and with one `kind` of `WORST_REQUESTS`, and returns its peak memory in MiB."""
     metrics = node.metrics()
+    new_stamp = Stamp(node.stamp().generation + 1, value=5)
     watchers = _open_watchers(connect, count=int(metrics["unum_http_watchers_limit"]))
     capacity = int(metrics["unum_http_connections_limit"]) + SPARE_CONNECTIONS
     # One connection stays free for the requests below.
     _send_worst_requests(connect, kind, count=capacity - 1)
     _await_requests_read(node)
 
-    # Every watcher must still get a new stamp, here generation 5 with the value 5.
-    response = node.ask("POST /notify/5/5")
+    # Every watcher must still get a new stamp.
+    response = node.ask(f"POST /notify/{new_stamp.value}/{new_stamp.generation}")
     assert response.status == 200, response
     for watcher in watchers:
-        assert any(event.get("id") == "5.5" for event in watcher.events())
+        assert any(event.get("id") == str(new_stamp) for event in watcher.events())
 
     _, port = watchers[0].socket.getpeername()
     return _charged_mib(node.process, port)
