@@ -7,22 +7,24 @@ violation is UNAWARE if a member list is wrong for too long, and SILENT if reads
 """
 
 import io
+import time
 from dataclasses import replace
 from unittest import mock
 
 import pytest
 
-from unum_harness.chaos import observer, queries
+from unum_harness.chaos import observer, plan, queries
 from unum_harness.chaos.bounds import Bounds
 from unum_harness.chaos.detection import Change
 from unum_harness.chaos.judge import Health, Judge, Observation, WrittenValues
 from unum_harness.chaos.nodes import INITIAL_STAMP
+from unum_harness.chaos.plan import Action, Step
 from unum_harness.chaos.queries import Member
 from unum_harness.chaos.report import Kind, Report
 from unum_harness.chaos.tolerance import Streak, Tolerance
 from unum_harness.chaos.truth import MAIN_SIDE, Status, Truth
 from unum_harness.client import Response
-from unum_harness.stamp import Stamp, Timer
+from unum_harness.stamp import Stamp, Timer, generation_at
 
 BOUNDS = Bounds()
 # The first three nodes are the seeds.
@@ -60,6 +62,10 @@ class Scenario:
         health = Health(members, livez_status=livez, readyz_status=503, readyz_text="")
         self.observe(Observation(stamp_error=queries.Refused(), health=health), now, required)
 
+    def confirm_write(self, node, stamp, begun, ended):
+        self.judge.written.record_attempt(stamp.value)
+        self.judge.check_confirmed_write(self.judge.begin_request(node, begun), stamp.value, stamp, ended)
+
     def refuse_write(self, now, required=None):
         self.judge.check_failed_write(self._request(now, required), queries.Refused())
 
@@ -81,11 +87,19 @@ def scenario():
 
 def test_a_stamp_with_a_timer_is_impossible():
     """No client of such a run sets a timer."""
-    written = WrittenValues()
+    written = WrittenValues(BOUNDS.clock_error)
     written.record_attempt(7)
 
     assert not written.is_possible(Stamp(generation=1, value=7, timer=Timer(milliseconds=1000, then=0)))
     assert written.is_possible(Stamp(generation=1, value=7))
+
+
+def test_a_generation_ahead_of_the_true_time_is_impossible():
+    written = WrittenValues(BOUNDS.clock_error)
+    written.record_attempt(7)
+
+    assert not written.is_possible(Stamp(generation_at(time.time() + 3600), value=7))
+    assert written.is_possible(Stamp(generation_at(time.time()), value=7))
 
 
 @pytest.mark.parametrize("members_error", [None, queries.NoResponse])
@@ -99,6 +113,94 @@ def test_a_contradiction_is_a_violation_even_without_a_majority(scenario, monkey
     scenario.observe(observation, now=20.0)
 
     assert scenario.violations == [Kind.INVENTED]
+
+
+# The order of writes. n2 is cut off from n1, so neither must hold the other's write.
+
+SMALLER = Stamp(generation=1, value=1)
+GREATER = Stamp(generation=2, value=0)
+
+
+@pytest.fixture
+def partition(scenario):
+    scenario.truth.change(N2, Status.UP, now=0.0, side=OTHER_SIDE, new_process=True)
+    return scenario
+
+
+@pytest.mark.parametrize("first, second, expected", [(SMALLER, GREATER, []), (GREATER, SMALLER, [Kind.REORDERED])])
+def test_the_later_write_must_win_across_a_partition(partition, first, second, expected):
+    partition.confirm_write(N1, first, begun=10.0, ended=10.001)
+    partition.confirm_write(N2, second, begun=10.002, ended=10.003)
+
+    assert partition.violations == expected
+
+
+def test_either_of_two_overlapping_writes_may_win(partition):
+    partition.confirm_write(N1, GREATER, begun=10.0, ended=10.002)
+    partition.confirm_write(N2, SMALLER, begun=10.001, ended=10.003)
+
+    assert partition.violations == []
+
+
+@pytest.mark.parametrize("seen_at, expected", [(9.0, [Kind.REORDERED]), (10.5, [])])
+def test_a_write_of_unknown_outcome_may_win_unless_it_was_seen_before(partition, seen_at, expected):
+    partition.judge.written.record_attempt(GREATER.value)
+    partition.observe(Observation(GREATER), now=seen_at)
+
+    partition.confirm_write(N2, SMALLER, begun=10.0, ended=11.0)
+
+    assert partition.violations == expected
+
+
+def test_the_death_of_the_earlier_writer_excuses_no_wrong_order(partition):
+    partition.confirm_write(N1, GREATER, begun=10.0, ended=10.1)
+    partition.start(N1, now=11.0)
+
+    partition.confirm_write(N1, SMALLER, begun=12.0, ended=12.1)
+
+    assert partition.violations == [Kind.REORDERED]
+
+
+@pytest.mark.parametrize(
+    "corrected_at, gap, expected",
+    [(None, 0.4, []), (None, 0.6, [Kind.REORDERED]), (9.9, 0.4, []), (9.0, 0.4, [Kind.REORDERED])],
+)
+def test_a_wrong_clock_excuses_only_half_a_second_and_only_while_it_matters(partition, corrected_at, gap, expected):
+    partition.truth.record_clock(N2, is_right=False, now=1.0)
+    if corrected_at:
+        partition.truth.record_clock(N2, is_right=True, now=corrected_at)
+
+    partition.confirm_write(N1, GREATER, begun=9.9, ended=10.0)
+    partition.confirm_write(N2, SMALLER, begun=10.0 + gap, ended=11.0)
+
+    assert partition.violations == expected
+
+
+def test_a_node_must_end_with_the_last_write_once_it_has_had_time_to_spread(partition):
+    partition.confirm_write(N1, SMALLER, begun=1.0, ended=1.1)
+    partition.confirm_write(N2, GREATER, begun=2.0, ended=2.1)
+    partition.truth.change(N2, Status.UP, now=3.0, side=MAIN_SIDE)
+
+    for now, expected in [(7.9, []), (8.1, [Kind.LOST])]:
+        partition.judge.observe(partition.judge.begin_request(N1, now), Observation(SMALLER), now)
+        assert partition.violations == expected
+
+
+@pytest.mark.parametrize(
+    "node_count, expected",
+    [(3, "restart restart restart restart"), (5, "skew restart sync restart"), (9, "skew skew sync sync")],
+)
+def test_a_plan_keeps_wrong_clocks_below_half_of_a_majority(node_count, expected):
+    steps = [
+        Step(1.0, (N1,), Action.SKEW),
+        Step(2.0, (N2,), Action.SKEW),
+        Step(3.0, (N1,), Action.SYNC),
+        Step(4.0, (N2,), Action.SYNC),
+    ]
+
+    actions = [step.action for step in plan.with_few_wrong_clocks(steps, node_count)]
+
+    assert actions == expected.split()
 
 
 # Member lists.

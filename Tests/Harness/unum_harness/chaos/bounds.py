@@ -37,6 +37,9 @@ class Bounds:
     start: float = 20.0
     # The time until `unum watch` has its cluster's value. It may have to reconnect, and waits 5 s before it goes back.
     watch: float = 20.0
+    # How far the cluster's clock may be off while a node's clock is wrong. That node knows the others' clocks only to
+    # within half a round trip, and this allows for a round trip of a second.
+    clock_error: float = 0.5
 
     # The share of a node's responses that may be wrong or missing, after the first right one. Under loss or on a
     # stalled machine, a live member is suspected now and then. But a node that is wrong most of the time is useless,

@@ -10,13 +10,13 @@ from unum_harness.chaos import queries
 from unum_harness.chaos.judge import Judge, Request
 from unum_harness.chaos.nodes import INITIAL_STAMP, node_name
 from unum_harness.chaos.report import Kind
-from unum_harness.stamp import Stamp
+from unum_harness.stamp import Stamp, generation_at
 
 # The client forgets its stamp after this many `behind` responses in a row. The cluster may have lost that stamp, and
 # then the client would check nothing any more.
 MAXIMUM_BEHIND = 3
-# No run has this many writes.
-UNWRITTEN_STAMP = Stamp(generation=10**9, value=7)
+# A week from now. No run lasts so long.
+UNWRITTEN_STAMP = Stamp(generation_at(time.time() + 7 * 24 * 3600), value=7)
 
 
 class CausalClient:
@@ -43,7 +43,7 @@ class CausalClient:
     def check_write_order(self, stamp: Stamp, timeout: float) -> bool:
         """Writes to each node in turn, and reads at the next. Returns whether all nodes responded in time.
 
-        The cluster must be healed and hold `stamp`, and nobody else may write. So each write gets the next generation.
+        The cluster must be healed and hold `stamp`, and nobody else may write. So each read must show the last write.
         """
         self.seen = stamp
         deadline = time.monotonic() + timeout
@@ -58,7 +58,7 @@ class CausalClient:
             while not self._read(next_node):
                 if time.monotonic() > deadline:
                     return False
-            if written.generation != previous.generation + 1 or self.seen != written:
+            if self.seen != written:
                 self.report.violation(
                     Kind.LOST,
                     f"the only writer had {previous.parts}, wrote {written.parts} to {node_name(node)}, "

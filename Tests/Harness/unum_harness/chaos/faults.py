@@ -166,12 +166,14 @@ class Faults:
 
     def skew(self, node: int, seconds: int) -> None:
         self.engine.clock_skews[node] = seconds
+        self.truth.record_clock(node, is_right=False, now=time.monotonic())
         self.restart(node)
 
     def sync(self, node: int) -> None:
         """Ends a skew: checks in the log that the clock was really wrong, and restarts with the right one."""
         seconds = self.engine.clock_skews.pop(node)
         self.stop(node)
+        self.truth.record_clock(node, is_right=True, now=time.monotonic())
         if not clock.shows(self.engine.logs(node), seconds):
             self.report.failure(f"the clock of {node_name(node)} was not wrong by {seconds} s")
         self.start(node)

@@ -1,4 +1,5 @@
 """A run without voters: it injects faults while clients read and write, heals, checks, and restarts all nodes.
+It ends with a write across a partition, which all nodes must hold.
 
 A *watch* is a process of `unum watch`. A *watcher* is a thread of this script that follows a node's event stream, and
 now and then *hops* to another node.
@@ -47,6 +48,7 @@ class GossipRun(Run):
             self.observer.stop_writing()
             self._check_healed_cluster()
             self._check_rolling_restart()
+            self._check_last_write_wins()
         finally:
             self.observer.stop()
         if not self.report.violations:
@@ -90,6 +92,7 @@ class GossipRun(Run):
             steps = plan.make_with_blackouts(rng, self.engine.node_count, self.seconds)
         else:
             steps = plan.make(rng, self.engine.node_count, self.seconds)
+        steps = plan.with_few_wrong_clocks(steps, self.engine.node_count)
         if self.engine.is_encrypted:
             # Rotations have their own generator, so that the other faults of a seed stay the same.
             return plan.with_rotations(Random(f"{self.seed} rotations"), steps, self.seconds)
@@ -190,6 +193,24 @@ class GossipRun(Run):
         self.faults.start(node)
         description = f"{node_name(node)} is back and holds {stamp.parts}"
         self._await(description, lambda: self._hold_at_least([node], stamp), self.bounds.ready, kind=Kind.LOST)
+
+    def _check_last_write_wins(self) -> None:
+        """Cuts a node off, writes twice elsewhere, and then once on that node. All nodes must end with that write.
+
+        Nobody else writes, all clocks are right, and no process ends, so nothing excuses another stamp.
+        """
+        self._await("all nodes know each other", self._is_fully_joined, self.bounds.start)
+        cut_off, other = Random(f"{self.seed} last partition").sample(self.nodes, 2)
+        self.faults.disconnect(cut_off)
+        stamps = [self.observer.write_until_confirmed(node) for node in (other, other, cut_off)]
+        self.faults.connect(cut_off)
+
+        last = stamps[-1]
+        if last is None or None in stamps:
+            self.report.violation(Kind.REFUSED, f"a write failed while {node_name(cut_off)} was cut off")
+            return
+        description = f"all nodes hold {last.parts}, the last write, which {node_name(cut_off)} took while cut off"
+        self._await(description, lambda: self._common_stamp() == last, self.bounds.spread, kind=Kind.LOST)
 
     def _check_watches_go_back(self) -> None:
         """Makes a cluster without disks lose its value. The watches must follow it back to the initial value.

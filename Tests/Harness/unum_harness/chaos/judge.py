@@ -5,11 +5,17 @@ The judge sends no requests and knows no engine, so a test can give it whatever 
 Some wrong responses are tolerated for a while (see `tolerance.py`). A wrong value is a violation at once, because no
 delay can explain a value that nobody wrote, or a stamp that goes down.
 
+The later write must win: it must get a greater stamp than all that any node had acknowledged or shown when it began.
+The lower bounds in `truth.py` then make all nodes end with the last acknowledged write. That leaves three other ends:
+a write that overlapped it, one of unknown outcome that nobody had seen when it began, and, without disks, an earlier
+write if all processes that had the last one were killed.
+
 If a fault has begun or ended at a node during a request (`truth.has_changed`), most checks are skipped, because it is
 unknown which state the response belongs to. A node's *epoch* counts those changes.
 """
 
 import threading
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -20,7 +26,7 @@ from unum_harness.chaos.queries import Contradiction, Member, QueryError, Refuse
 from unum_harness.chaos.report import Kind, Report
 from unum_harness.chaos.tolerance import Check, Tolerance
 from unum_harness.chaos.truth import LONG_AGO, State, Truth
-from unum_harness.stamp import Stamp
+from unum_harness.stamp import Stamp, generation_at
 
 
 @dataclass(frozen=True)
@@ -67,9 +73,13 @@ class Observation:
 
 
 class WrittenValues:
-    """All values that clients tried to write. Each is random and sent once, so it can have only one generation."""
+    """All values that clients tried to write. Each is random and sent once, so it can have only one generation.
 
-    def __init__(self) -> None:
+    A generation may be at most `clock_error` seconds ahead of the true time.
+    """
+
+    def __init__(self, clock_error: float) -> None:
+        self._clock_error = clock_error
         self._lock = threading.Lock()
         self._attempted: set[int] = set()
         self._refused: set[int] = set()
@@ -94,8 +104,7 @@ class WrittenValues:
         with self._lock:
             if stamp.value not in self._attempted or stamp.value in self._refused:
                 return False
-            # Only a write raises the generation, and only by one.
-            if not 1 <= stamp.generation <= len(self._attempted):
+            if not 1 <= stamp.generation <= generation_at(time.time() + self._clock_error):
                 return False
             first_generation = self._generation_by_value.setdefault(stamp.value, stamp.generation)
             return stamp.generation == first_generation
@@ -110,7 +119,7 @@ class Judge:
         self.report = report
         # Each node's address, as the member lists show it.
         self.member_addresses = member_addresses
-        self.written = WrittenValues()
+        self.written = WrittenValues(bounds.clock_error)
         self.detection = DetectionJudge(truth, bounds, report)
         self.observation_counts = [0 for _ in truth.nodes]
         self._tolerance = Tolerance(bounds, report)
@@ -126,6 +135,7 @@ class Judge:
         if stamp.value != value or not self.written.is_possible(stamp):
             self.report.violation(Kind.INVENTED, f"{request.node_name} was given {value} and confirmed {stamp.parts}")
             return
+        self._check_order(request, stamp)
         self.truth.record_write(request.node, request.state.epoch, stamp, now)
         if request.required is None or self.truth.has_changed(request.node, request.state):
             return
@@ -137,6 +147,16 @@ class Judge:
                 f"though it held {request.required.parts} or a greater one",
             )
 
+    def _check_order(self, request: Request, stamp: Stamp) -> None:
+        """No fault of the node or the network excuses a write that loses to an earlier one."""
+        # A generation that a wrong clock has put ahead stays ahead for twice as long, because writes count on from it.
+        were_clocks_right = self.truth.clocks_right_since <= request.sent_at - 2 * self.bounds.clock_error
+        margin = 0.0 if were_clocks_right else self.bounds.clock_error
+        earlier = self.truth.greatest_known(request.sent_at - margin)
+        if earlier and stamp < earlier:
+            text = f"{request.node_name} confirmed a write as {stamp.parts}, which loses to the earlier {earlier.parts}"
+            self._tolerance.report_once(Kind.REORDERED, text, key=(request.node, "order", request.state.epoch))
+
     def check_failed_write(self, request: Request, error: QueryError) -> None:
         if self.truth.has_changed(request.node, request.state):
             return
@@ -147,15 +167,15 @@ class Judge:
         if must_respond or isinstance(error, Refused):
             self.report.violation(Kind.REFUSED, f"{request.node_name} is {request.state} and took no write: {error}")
 
-    def _may_await_quorum(self, node: int, time: float) -> bool:
+    def _may_await_quorum(self, node: int, now: float) -> bool:
         """Whether a new process may still refuse requests at this time, because it has lacked a majority.
 
         A process with a value on its disk stops waiting after a minute. That is ignored here: no fault lasts so long.
         """
         state = self.truth.state(node)
-        was_ready = state.started_at <= self._became_ready_at[node] <= time
+        was_ready = state.started_at <= self._became_ready_at[node] <= now
         always_had_quorum = state.quorum_since <= state.started_at
-        had_time_to_join = state.quorum_since <= time - self.bounds.ready
+        had_time_to_join = state.quorum_since <= now - self.bounds.ready
         return not (was_ready or always_had_quorum or had_time_to_join)
 
     # Events.

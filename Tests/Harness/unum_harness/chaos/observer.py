@@ -174,7 +174,7 @@ class Observer:
 
     def write_while_stopping(self, node: int, stop: Callable[[int], None]) -> Stamp | None:
         """Writes to a node before and during `stop(node)`. Returns the greatest stamp that the node confirmed."""
-        first_stamp = self._write_until_confirmed(node)
+        first_stamp = self.write_until_confirmed(node)
         if first_stamp is None:
             stop(node)
             return None
@@ -197,7 +197,7 @@ class Observer:
             thread.join()
         return max(stamps)
 
-    def _write_until_confirmed(self, node: int) -> Stamp | None:
+    def write_until_confirmed(self, node: int) -> Stamp | None:
         """Retries, because a process that has just started may not listen yet, nor handle a request to stop."""
         deadline = time.monotonic() + queries.WRITE_TIMEOUT
         stamp = None

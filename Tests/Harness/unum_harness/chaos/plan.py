@@ -214,6 +214,26 @@ def make_with_blackouts(rng: Random, node_count: int, seconds: float) -> list[St
     return steps
 
 
+def with_few_wrong_clocks(steps: list[Step], node_count: int) -> list[Step]:
+    """Turns skews into plain restarts where the later write would not have to win.
+
+    A new process takes writes once it reaches a majority. Fewer than half of the clocks in that majority may be wrong.
+    """
+    majority = node_count // 2 + 1
+    maximum_wrong = (majority - 1) // 2
+    skewed: set[tuple[int, ...]] = set()
+    result = []
+    for step in steps:
+        if step.action == Action.SKEW and len(skewed) < maximum_wrong:
+            skewed.add(step.nodes)
+        elif step.action == Action.SYNC and step.nodes in skewed:
+            skewed.remove(step.nodes)
+        elif step.action in (Action.SKEW, Action.SYNC):
+            step = Step(step.time, step.nodes, Action.RESTART)
+        result.append(step)
+    return result
+
+
 def with_rotations(rng: Random, steps: list[Step], seconds: float) -> list[Step]:
     """Cuts the run into equal parts, and adds a key rotation at a random time in each, regardless of the faults."""
     part_count = max(1, round(seconds / ROTATION_INTERVAL))

@@ -24,6 +24,7 @@ class Kind(enum.StrEnum):
     LOST = "lost"  # A node holds an older stamp than it must.
     REPEATED = "repeated"  # The voters gave two writes the same generation.
     BEHIND = "behind"  # A write's generation is not above what the node held, or what the client had seen.
+    REORDERED = "reordered"  # A write got a smaller stamp than one that had been made before it began.
     BACKWARDS = "backwards"  # A watcher, or a client that passed its ETag, got an older stamp than it had.
     REFUSED = "refused"  # A node refused a write, or did not respond to it.
     SILENT = "silent"  # A node does not respond to reads.

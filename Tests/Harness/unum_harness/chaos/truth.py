@@ -136,6 +136,11 @@ class Truth:
         self._stored: dict[int, Stamp] = {}
         # When each pair of nodes was introduced.
         self._introductions: dict[tuple[int, int], float] = {}
+        # The greatest stamp that any node has acknowledged or shown, even if it was lost later.
+        self._greatest_known = LowerBound()
+        self._nodes_with_wrong_clocks: set[int] = set()
+        # Since when all clocks have been right; NEVER while one is wrong.
+        self.clocks_right_since = LONG_AGO
 
     # States.
 
@@ -183,6 +188,14 @@ class Truth:
             self.nodes_with_old_keys = set(nodes)
             self._update_connectivity(now)
 
+    def record_clock(self, node: int, is_right: bool, now: float) -> None:
+        with self._lock:
+            if is_right:
+                self._nodes_with_wrong_clocks.remove(node)
+            else:
+                self._nodes_with_wrong_clocks.add(node)
+            self.clocks_right_since = NEVER if self._nodes_with_wrong_clocks else now
+
     def _reachable_from(self, node: int) -> set[int]:
         """Includes the node itself, if it is up."""
         return {peer for peer in self.nodes if self._states[node].reaches(self._states[peer])}
@@ -228,10 +241,16 @@ class Truth:
             self._propagate(now)
             return self._greatest_bound(self.nodes, now)
 
+    def greatest_known(self, time: float) -> Stamp | None:
+        """The greatest stamp that any node had acknowledged or shown by that time."""
+        with self._lock:
+            return self._greatest_known.at(time)
+
     def record_write(self, node: int, epoch: int, stamp: Stamp, now: float) -> None:
         """Records that the node has acknowledged a write that was sent to it in this epoch."""
         with self._lock:
             self.acknowledged.append(stamp)
+            self._greatest_known.raise_to(stamp, now)
             if self.has_disks:
                 if node not in self._stored or stamp > self._stored[node]:
                     self._stored[node] = stamp
@@ -242,6 +261,7 @@ class Truth:
     def record_read(self, node: int, epoch: int, stamp: Stamp, now: float) -> None:
         """Records that the node was seen to hold the stamp in this epoch."""
         with self._lock:
+            self._greatest_known.raise_to(stamp, now)
             if self._states[node].epoch == epoch:
                 self._lower_bounds[node].raise_to(stamp, now)
 
