@@ -1,6 +1,7 @@
 """How soon a write is visible on all nodes, and how many writes of a stream are lost."""
 
 import contextlib
+import itertools
 import json
 import random
 import time
@@ -9,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from scenarios.measuring import RawResponse, milliseconds_since, read_response
 from unum_harness.client import Connection, request
 from unum_harness.node import Node
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import until
 
 TIMED_WRITE_COUNT = 100  # The fewest that have a 99th percentile.
@@ -18,7 +20,6 @@ MIN_VALUE = 10**9
 MAX_VALUE = 10**12
 
 GET = request("GET /get")
-GET_JSON = request("GET /get?format=json")
 
 
 @contextlib.contextmanager
@@ -72,20 +73,6 @@ def convergence_times(nodes: Sequence[Node]) -> Iterator[float]:
             time.sleep(random.uniform(0.1, 0.3))
 
 
-def generation_in(response: RawResponse) -> int:
-    assert response.status == 200, response
-    return int(json.loads(response.body)["generation"])
-
-
-def await_common_generation(connections: list[Connection]) -> int:
-    def generations() -> set[int]:
-        responses = ask_all(connections, GET_JSON)
-        return {generation_in(response) for response in responses.values()}
-
-    until(lambda: len(generations()) == 1, description="all nodes hold one generation")
-    return generations().pop()
-
-
 def sleep_until(deadline: float) -> None:
     max_step = 0.001
     while True:
@@ -95,8 +82,9 @@ def sleep_until(deadline: float) -> None:
         time.sleep(min(remaining, max_step))
 
 
-def write_stream(connections: list[Connection], rate: int, seconds: int) -> None:
+def write_stream(connections: list[Connection], rate: int, seconds: int) -> list[RawResponse]:
     """Sends `rate` writes a second to random nodes. Each write waits for the response to the one before."""
+    responses = []
     start = time.monotonic()
     for index in range(rate * seconds):
         sleep_until(start + index / rate)
@@ -104,16 +92,20 @@ def write_stream(connections: list[Connection], rate: int, seconds: int) -> None
         writer.send(f"GET /set/{MIN_VALUE + index}?format=json")
         response = read_response(writer)
         assert response.status == 200, response
+        responses.append(response)
+    return responses
+
+
+def stamp_in(response: RawResponse) -> Stamp:
+    body = json.loads(response.body)
+    return Stamp(body["generation"], body["value"])
 
 
 def lost_share(nodes: Sequence[Node], rate: int) -> float:
-    """The share of a stream's writes that are lost, because the next write starts on a node that still lacks them.
-
-    The count is exact: each write that is not lost raises the cluster's generation by one.
-    """
+    """The share of a stream's writes that lose to an earlier write, because their stamp is the smaller one."""
     with connected(nodes) as connections:
-        first_generation = await_common_generation(connections)
-        write_stream(connections, rate, STREAM_SECONDS)
-        kept_count = await_common_generation(connections) - first_generation
-    write_count = rate * STREAM_SECONDS
-    return (write_count - kept_count) / write_count
+        stamps = [stamp_in(response) for response in write_stream(connections, rate, STREAM_SECONDS)]
+    winner = max(stamps)
+    until(lambda: all(node.stamp() == winner for node in nodes), description="all nodes hold the greatest stamp")
+    lost_count = sum(stamp < greatest for stamp, greatest in zip(stamps, itertools.accumulate(stamps, max)))
+    return lost_count / len(stamps)
