@@ -83,27 +83,12 @@ extension Cluster {
     return Identity(address: address, name: name(of: host), httpPort: DefaultPort.http, version: version)
   }
 
-  private mutating func makeNode(on host: Int, restored: StampWithLineage) -> Node {
+  private mutating func makeNode(on host: Int, restored: Stamp) -> Node {
     let settings = mutation?.settings(host, hosts[host].settings) ?? hosts[host].settings
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(
       identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
       restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
-  }
-
-  /// Makes a client wait for copies of the host's current stamp.
-  mutating func awaitCopies(_ goal: CopyGoal, on host: Int, within timeout: Duration = ClientWait.usualTimeout) {
-    let isForced = nodes[host].replica.register.lineage.isForced
-    handle(.copiesWanted(nodes[host].stamp, goal, within: timeout, nextRequest(), isForced: isForced), on: host)
-  }
-
-  /// Lets the client of an accepted write wait for its copies, if it wants to, as `UnumNode` does.
-  mutating func beginPlannedWait(after request: RequestID, _ result: RequestResult, on host: Int) {
-    guard let (wait, isForced) = plannedWaits.removeValue(forKey: request) else { return }
-    guard case .done(let stamp, let notForced) = result else { return }
-    let wasForced = isForced && notForced == nil && roles == nil
-    let event = Event.copiesWanted(stamp, wait.goal, within: wait.timeout, nextRequest(), isForced: wasForced)
-    queue.add(.event(event, host: host, process: hosts[host].process), at: time)
   }
 
   /// The generation that is `distance` below the highest one that a host accepts from outside.
@@ -145,13 +130,16 @@ extension Cluster {
     case .pause(let host): pause(host)
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
-    case .set, .write, .awaitCopies, .askStatus: request(action)
+    case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
+    case .write(let host, let write): handle(.writeRequested(write, nextRequest()), on: host)
+    case .askStatus(let host): handle(.statusRequested, on: host)
     case .setAlarms(let host, let alarms): handle(.alarmsChanged(alarms), on: host)
     case .notify(let host, let ahead, let value): notify(host, of: value, in: nodes[host].stamp.generation + ahead)
     case .notifyNearCeiling(let host, let gap, let value):
       notify(host, of: value, in: generation(gap, belowTheCeilingOf: host))
-    case .turnClock(let host, let duration): hosts[host].clock.turn(by: duration)
-    case .drift(let host, let drift): hosts[host].clock.set(drift: drift)
+    case .turnClock(let host, let duration): disturbClock(of: host) { $0.turn(by: duration) }
+    case .shiftUptime(let host, let duration): disturbClock(of: host) { $0.shiftUptime(by: duration) }
+    case .drift(let host, let drift): disturbClock(of: host) { $0.set(drift: drift) }
     case .slow(let host, let duration): hosts[host].lateness = duration
     case .share(let id, let processor, let sharers): share(id, processor, among: sharers)
     case .refuseHTTP(let host, let isRefusing): hosts[host].refusesHTTP = isRefusing
@@ -180,17 +168,12 @@ extension Cluster {
     }
   }
 
-  private mutating func request(_ action: Action) {
-    switch action {
-    case .set(let host, let value): handle(.setRequested(value, nextRequest()), on: host)
-    case .write(let host, let change, let isForced, let wait):
-      let request = nextRequest()
-      if let wait { plannedWaits[request] = (wait, isForced) }
-      handle(.writeRequested(change, request, isForced: isForced), on: host)
-    case .awaitCopies(let host, let goal): awaitCopies(goal, on: host)
-    case .askStatus(let host): handle(.statusRequested, on: host)
-    default: preconditionFailure("\(action) is not a client's request")
-    }
+  private mutating func disturbClock(of host: Int, _ change: (inout HostClock) -> Void) {
+    change(&hosts[host].clock)
+    invariants.clockChanged(to: hosts[host].clock)
+    // The node's deadline may come at another true time.
+    hosts[host].scheduledDeadline = .distantFuture
+    scheduleWakeUp(host)
   }
 
   private mutating func disturbDisk(_ action: Action) {
@@ -211,8 +194,11 @@ extension Cluster {
     endProcess(on: host)
   }
 
+  /// The name in notifies that come from outside the cluster.
+  static let outsider = "outside"
+
   private mutating func notify(_ host: Int, of value: Int64, in generation: UInt64) {
-    handle(.notified(Stamp(generation: generation, value: value), by: "outside", nextRequest()), on: host)
+    handle(.notified(Stamp(generation: generation, value: value), by: Cluster.outsider, nextRequest()), on: host)
   }
 
   /// Whether an action makes sense now. A crash of a host that is down, for example, does not.
@@ -224,9 +210,9 @@ extension Cluster {
     case .breakDisk(let host): hosts[host].activity != .down && hosts[host].disk != nil
     case .fillDisk(let host, let isFull): hosts[host].disk != nil && hosts[host].disk?.isFull != isFull
     case .slowDisk(let host, let delay): canSetSyncDelay(of: host, to: delay)
-    case .pause(let host), .set(let host, _), .awaitCopies(let host, _), .notify(let host, _, _),
+    case .pause(let host), .set(let host, _), .notify(let host, _, _),
       .askStatus(let host), .setAlarms(let host, _), .writeTogether(let host, _),
-      .notifyNearCeiling(let host, _, _), .write(let host, _, _, _), .operate(let host, _, _, _),
+      .notifyNearCeiling(let host, _, _), .write(let host, _), .operate(let host, _, _, _),
       .forgeVote(let host, _):
       hosts[host].activity == .running
     case .renumber(let host):
@@ -243,7 +229,8 @@ extension Cluster {
     case .mount(let host, let isMounted): canMount(host, isMounted)
     case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
     case .rename(let host, let namesake): canRename(host, as: namesake)
-    case .turnClock, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie, .forge,
+    case .turnClock, .shiftUptime, .map, .impair, .worsen, .name, .loseNames, .misname, .end, .flood, .noise, .lie,
+      .forge,
       .setIdleTimeout, .slowNames, .share, .armPowerCut, .disarmPowerCut, .backUp:
       true
     }
@@ -275,7 +262,7 @@ extension Cluster {
     case .start, .crash, .vanish, .move, .pause, .resume, .leave, .slow, .map, .advertise, .impair, .worsen, .name,
       .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share:
       true
-    case .set, .awaitCopies, .notify, .notifyNearCeiling, .turnClock, .drift, .reset, .forget, .setIdleTimeout, .proxy,
+    case .set, .notify, .notifyNearCeiling, .turnClock, .shiftUptime, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .askStatus, .setAlarms, .refuseHTTP, .write, .writeTogether,
       .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .armPowerCut,
       .disarmPowerCut, .forgeVote,
@@ -375,7 +362,7 @@ extension Cluster {
 
   private mutating func transmit(_ datagram: Adversary.Datagram, to host: Int) {
     if let claim = datagram.claim { invariants.allowClaim(claim) }
-    transmit(datagram.bytes, from: datagram.source, sender: nil, to: hosts[host].address)
+    transmit(Packet(bytes: datagram.bytes, source: datagram.source), sender: nil, to: hosts[host].address)
   }
 
   /// Sends the next datagram of a flood, unless the flood has ended.

@@ -7,14 +7,14 @@ extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
     case .send(let bytes, let destination): send(bytes, from: host, to: destination)
-    case .notify(let target, let stamp, let lineage):
-      post(stamp, lineage, from: host, to: target.http, of: target.member, asksForAddress: target.asksForAddress)
+    case .notify(let target, let stamp):
+      post(stamp, from: host, to: target.http, of: target.member, asksForAddress: target.asksForAddress)
     case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)
-    case .store(let stamp, let lineage, let timeLeft): store(stamp, lineage, timeLeft: timeLeft, on: host)
+    case .store(let stamp, let timeLeft): store(stamp, timeLeft: timeLeft, on: host)
     case .storeVotes(let votes, let stamp, let timeLeft):
-      store(stamp, .unknown, timeLeft: timeLeft, votes: votes, on: host)
+      store(stamp, timeLeft: timeLeft, votes: votes, on: host)
       countVoteForPowerCut(on: host)
     case .left: endProcess(on: host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
@@ -25,9 +25,9 @@ extension Cluster {
     case .complete(_, .copied(let receipt)):
       lastReceipt = receipt
       if receipt.outcome == .copied { confirmedWaits += 1 }
-    case .complete(let request, let result): beginPlannedWait(after: request, result, on: host)
+      if receipt.outcome == .overwritten { overwrittenWaits += 1 }
     case .publishStatus(let round): statusRounds[host] = round
-    case .publish, .retract, .publishState, .report, .publishMembers, .confirmFresh: break
+    case .publish, .retract, .accepted, .complete, .publishState, .report, .publishMembers, .confirmFresh: break
     }
   }
 
@@ -36,7 +36,8 @@ extension Cluster {
     let bytes = encrypted(plain, by: host)
     hosts[host].sent.add(bytes: bytes.count)
     let source = mappings.source(of: host, at: hosts[host].address, to: destination)
-    transmit(bytes, from: source, sender: host, to: destination)
+    let transitStart = invariants.transitTime(of: nodes[host].stamp, to: host).map { time - $0 }
+    transmit(Packet(bytes: bytes, source: source, transitStart: transitStart), sender: host, to: destination)
   }
 
   /// The host that has this address now.
@@ -56,32 +57,32 @@ extension Cluster {
   }
 
   /// Puts a datagram on the network. `sender` is the sending host, or nil for the adversary.
-  mutating func transmit(_ bytes: [UInt8], from: Address, sender: Int?, to: Address) {
-    network.carry(bytes, from: from, sender: sender, to: to, receiver: receiver(at: to), at: time, into: &arrivals)
+  mutating func transmit(_ packet: Packet, sender: Int?, to: Address) {
+    network.carry(packet, sender: sender, to: to, receiver: receiver(at: to), at: time, into: &arrivals)
     for arrival in arrivals {
       lastArrival = max(lastArrival, time + arrival.delay)
-      queue.add(.datagram(arrival.bytes, from: arrival.from, to: arrival.to), at: time + arrival.delay)
+      queue.add(.datagram(arrival.packet, to: arrival.to), at: time + arrival.delay)
     }
     arrivals.removeAll(keepingCapacity: true)
   }
 
   /// Delivers a datagram to the machine at this address. A busy host reads it late.
-  mutating func datagramArrived(_ bytes: [UInt8], from: Address, to: Address) {
+  mutating func datagramArrived(_ packet: Packet, to: Address) {
     guard let host = receiver(at: to) else { return }
     hosts[host].arrivals += 1
     guard hosts[host].activity != .down else { return }
     let readsLate = hosts[host].isBusy && hosts[host].activity == .running
-    guard readsLate else { return read(bytes, from: from, on: host) }
+    guard readsLate else { return read(packet, on: host) }
     let wait = latenessGenerator.duration(below: hosts[host].lateness)
-    queue.add(.read(bytes, from: from, host: host, process: hosts[host].process), at: time + wait)
+    queue.add(.read(packet, host: host, process: hosts[host].process), at: time + wait)
   }
 
   /// Lets the process read a datagram, or queues the datagram in its socket until the process runs again.
-  mutating func read(_ bytes: [UInt8], from: Address, on host: Int) {
+  mutating func read(_ packet: Packet, on host: Int) {
     switch hosts[host].activity {
-    case .running where hosts[host].sharedProcessor == nil: receive(bytes, from: from, on: host)
+    case .running where hosts[host].sharedProcessor == nil: receive(packet, on: host)
     case .running, .paused:
-      if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((bytes, from, time)) }
+      if hosts[host].socket.count < Host.socketCapacity { hosts[host].socket.append((packet, time)) }
       waitForCore(host)
     case .down: break
     }
@@ -95,10 +96,11 @@ extension Cluster {
   }
 
   /// Decrypts a datagram and hands it to the host's node, as `Agent.received` does.
-  mutating func receive(_ bytes: [UInt8], from source: Address, on host: Int, moreFollow: Bool = false) {
-    let effects = handle(decrypted(bytes, from: source, on: host), on: host, moreFollow: moreFollow)
+  mutating func receive(_ packet: Packet, on host: Int, moreFollow: Bool = false) {
+    let event = decrypted(packet.bytes, from: packet.source, on: host)
+    let effects = handle(event, on: host, moreFollow: moreFollow, transitStart: packet.transitStart)
     if hosts[host].encryption != nil, effects.contains(.confirmFresh) {
-      hosts[host].encryption?.markFresh(bytes, at: time)
+      hosts[host].encryption?.markFresh(packet.bytes, at: time)
     }
   }
 
@@ -127,9 +129,8 @@ extension Cluster {
 
   /// Sends a notify over TCP, which retransmits lost packets. So only a cut path stops the notify; other network faults
   /// just delay it. Whichever process listens at the address responds, even if it advertises another one.
-  private mutating func post(
-    _ stamp: Stamp, _ lineage: Lineage, from host: Int, to http: Address, of member: Address, asksForAddress: Bool
-  ) {
+  private mutating func post(_ stamp: Stamp, from host: Int, to http: Address, of member: Address, asksForAddress: Bool)
+  {
     let process = hosts[host].process
     let roundTrip = network.drawDelay() + network.drawDelay()
     let retransmissionDelay = drawRetransmissionDelay()
@@ -142,7 +143,7 @@ extension Cluster {
     connections.recordNotify(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
     let arrivalTime = time + roundTrip + retransmissionDelay
     lastArrival = max(lastArrival, arrivalTime)
-    queue.add(.post(stamp, lineage, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
+    queue.add(.post(stamp, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
     let response = Event.notifyDelivered(member, receiver: asksForAddress ? nodes[peer].identity.address : nil)
     queue.add(.event(response, host: host, process: process), at: arrivalTime + roundTrip)
   }
@@ -204,9 +205,9 @@ extension Cluster {
     }
   }
 
-  mutating func notifyArrived(_ stamp: Stamp, _ lineage: Lineage, by notifier: Int, to address: Address) {
+  mutating func notifyArrived(_ stamp: Stamp, by notifier: Int, to address: Address) {
     guard let host = owner(of: address), hosts[host].activity == .running else { return }
-    handle(.notified(stamp, lineage, by: "n\(notifier)", nextRequest()), on: host)
+    handle(.notified(stamp, by: "n\(notifier)", nextRequest()), on: host)
   }
 
   /// The delay of TCP's first retransmission.
@@ -248,8 +249,8 @@ extension Cluster {
 
   /// Opens the file of a new process: reads and rewrites the last record, or creates the file. Returns the stamp that
   /// the process starts with, or nil if the disk fails and the process cannot start.
-  mutating func openStore(on host: Int) -> StampWithLineage? {
-    let initial = StampWithLineage(roles?.initial ?? .initial)
+  mutating func openStore(on host: Int) -> Stamp? {
+    let initial = roles?.initial ?? .initial
     guard let disk = hosts[host].disk else { return initial }
     hosts[host].disk?.repair()
     let cluster = Hash.of(hosts[host].settings.clusterIdentity)
@@ -275,7 +276,7 @@ extension Cluster {
     reportSynced(store.last.stamp, on: host)
     let isBlank = store.last.stamp.generation == 0
     if roles != nil, isBlank { return initial }
-    return StampWithLineage(store.last.stamp, store.last.lineage)
+    return store.last.stamp
   }
 
   /// Tells the rules that the disk has the last record of the host's process.
@@ -287,10 +288,8 @@ extension Cluster {
   }
 
   /// Writes a record and schedules its sync, which takes longer on a busy machine.
-  private mutating func store(
-    _ stamp: Stamp, _ lineage: Lineage, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int
-  ) {
-    guard let record = hosts[host].store?.next(stamp, lineage, timeLeft: timeLeft, votes: votes) else { return }
+  private mutating func store(_ stamp: Stamp, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int) {
+    guard let record = hosts[host].store?.next(stamp, timeLeft: timeLeft, votes: votes) else { return }
     var firstFailure: String?
     for write in DiskCall.writes(record) {
       let failure = callDisk(write, on: host)

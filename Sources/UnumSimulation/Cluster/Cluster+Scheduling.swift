@@ -71,9 +71,9 @@ extension Cluster {
     let isStale = hosts[host].loadShedder.isStale(count: batch.count, age: age, at: now)
     for (number, datagram) in batch.enumerated() where hosts[host].activity == .running {
       if isStale {
-        handle(.datagramDropped(.stale, from: datagram.from), on: host, moreFollow: true)
+        handle(.datagramDropped(.stale, from: datagram.packet.source), on: host, moreFollow: true)
       } else {
-        receive(datagram.bytes, from: datagram.from, on: host, moreFollow: number < batch.count - 1)
+        receive(datagram.packet, on: host, moreFollow: number < batch.count - 1)
       }
     }
     // The drops said that more events follow, so the node has not run its timers yet.

@@ -26,6 +26,10 @@ extension Cluster {
   mutating func operate(
     _ change: ConsensusOperation.Change, if expectation: OperationCondition?, within timeout: Duration?, on host: Int
   ) {
+    guard let change else {
+      handle(.readRequested(nextRequest(), within: timeout), on: host)
+      return
+    }
     let condition = expectation.map { expectation in
       switch expectation {
       case .shown: stamp(of: host)
@@ -33,12 +37,12 @@ extension Cluster {
       case .wrongValue: Stamp(generation: stamp(of: host).generation, value: -1)
       }
     }
-    handle(.operationRequested(ConsensusOperation(change, if: condition), nextRequest(), within: timeout), on: host)
+    handle(.writeRequested(Write(change, ifCurrent: condition, timeout: timeout), nextRequest()), on: host)
   }
 
   /// Requests writes as the server does in one turn of its loop: the node's timers run once, after the last.
   mutating func writeTogether(_ changes: [Write.Change], on host: Int) {
-    for change in changes { handle(.writeRequested(change, nextRequest()), on: host, moreFollow: true) }
+    for change in changes { handle(.writeRequested(Write(change), nextRequest()), on: host, moreFollow: true) }
     handle(.timePassed, on: host)
   }
 
@@ -136,7 +140,7 @@ extension Cluster {
 extension Effect {
   fileprivate var takesPartInConsensus: Bool {
     switch self {
-    case .storeVotes, .publish, .complete: true
+    case .storeVotes, .publish, .accepted, .complete: true
     case .send(let bytes, _): DatagramPreview(bytes)?.kind == .consensus
     default: false
     }

@@ -22,10 +22,9 @@ package struct Cluster {
   var publications: [StampAdoption]?
   /// The result of the last wait for copies.
   package internal(set) var lastReceipt: Receipt?
-  /// How many waits for copies have succeeded.
+  /// How many waits for copies have succeeded, and how many have failed as overwritten.
   package internal(set) var confirmedWaits = 0
-  /// The writes whose clients will wait for copies, once the write is accepted.
-  var plannedWaits: [RequestID: (wait: ClientWait, isForced: Bool)] = [:]
+  var overwrittenWaits = 0
   /// The number of the last status poll that each host has finished.
   var statusRounds: [Int: UInt64] = [:]
   var invariants = Invariants()
@@ -108,11 +107,11 @@ package struct Cluster {
 
   private mutating func dispatch(_ event: QueuedEvent) {
     switch event {
-    case .datagram(let bytes, let from, let to): datagramArrived(bytes, from: from, to: to)
-    case .read(let bytes, let from, let host, let process):
+    case .datagram(let packet, let to): datagramArrived(packet, to: to)
+    case .read(let packet, let host, let process):
       guard hosts[host].process == process else { return }
-      read(bytes, from: from, on: host)
-    case .post(let stamp, let lineage, let notifier, let to): notifyArrived(stamp, lineage, by: notifier, to: to)
+      read(packet, on: host)
+    case .post(let stamp, let notifier, let to): notifyArrived(stamp, by: notifier, to: to)
     case .event(let event, let host, let process): deliver(event, to: host, process: process)
     case .synced(let stamp, let host, let process): syncFinished(stamp, on: host, process: process)
     case .coreIsFree(let id): useCore(of: id)
@@ -138,9 +137,10 @@ package struct Cluster {
   // MARK: Steps
 
   /// Gives one event to one node, checks the rules, records the step and performs its effects. `moreFollow` tells the
-  /// node that further events are waiting, so that it may put off its timers.
+  /// node that further events are waiting, so that it may put off its timers. `transitStart` is that of a `Packet`.
   @discardableResult
-  mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false) -> [Effect] {
+  mutating func handle(_ event: Event, on host: Int, moreFollow: Bool = false, transitStart: Instant? = nil) -> [Effect]
+  {
     guard violation == nil else { return [] }
     if case .moved = event { hosts[host].advertisesOldAddress = false }
     let now = readClock(of: host)
@@ -150,7 +150,8 @@ package struct Cluster {
     }
     var stateBeforeDrop: NodeSnapshot?
     if case .datagramDropped = event { stateBeforeDrop = nodes.read(host, NodeSnapshot.init) }
-    let previouslyShown = nodes[host].replica.register.tagged
+    let previouslyShown = nodes[host].stamp
+    let previousLatest = nodes[host].replica.register.latest
     var effects: [Effect] = []
     if let delivered = mutated(event, for: host) {
       effects = nodes[host].handle(delivered, at: now, moreFollow: moreFollow)
@@ -159,9 +160,9 @@ package struct Cluster {
     let publishedBefore = invariants.published(host)
     let isOverdue = !moreFollow && deadline(of: host) <= now.monotonic
     let step = Step(
-      host: host, event: event, effects: effects, previouslyShown: previouslyShown,
-      shownWrite: nodes[host].replica.register.tagged, latestWrite: nodes[host].replica.register.latest.tagged,
-      tags: nodes[host].replica.register.tags, isOverdue: isOverdue,
+      host: host, event: event, effects: effects, previouslyShown: previouslyShown, shownStamp: nodes[host].stamp,
+      previousLatest: previousLatest, latest: nodes[host].replica.register.latest, isOverdue: isOverdue,
+      transitStart: transitStart,
       time: time, wall: now.wall, previousSenderRecord: previousSenderRecord,
       hasVoters: hosts[host].settings.voters != nil)
     violation = nodes.read(host) { [hostsSnapshot] node in
@@ -305,13 +306,9 @@ package struct Cluster {
 
   // MARK: Lost writes
 
-  /// How many of the writes that a host's process accepted were lost. Call this only when all nodes hold one stamp.
-  /// Returns nil if two writes share a hash, as one pair in 65,535 does, because a node may then miscount its losses.
-  package func losses(of host: Int) -> Int? { invariants.losses(of: host) }
-
   /// How many of their writes the running nodes count as overwritten, and how many as unknown.
   package var reportedLosses: (overwritten: Int, unknown: Int) {
-    let outcomes = running.map { nodes[$0].replica.register.ownWrites }
+    let outcomes = running.map { nodes[$0].replica.ownWrites }
     let overwritten = outcomes.reduce(0) { $0 + Int($1.overwritten) }
     let unknown = outcomes.reduce(0) { $0 + Int($1.unknown) }
     return (overwritten, unknown)

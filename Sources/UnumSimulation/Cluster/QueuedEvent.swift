@@ -2,11 +2,11 @@ internal import UnumCore
 
 /// An event in a simulated cluster's queue.
 enum QueuedEvent {
-  case datagram([UInt8], from: Address, to: Address)
+  case datagram(Packet, to: Address)
   /// A busy host gets round to reading a datagram.
-  case read([UInt8], from: Address, host: Int, process: Int)
+  case read(Packet, host: Int, process: Int)
   /// A notify over HTTP arrives at this address.
-  case post(Stamp, Lineage, by: Int, to: Address)
+  case post(Stamp, by: Int, to: Address)
   /// An event for one process. It is dropped if the host has started another process meanwhile.
   case event(Event, host: Int, process: Int)
   /// A process's stamp has reached the disk.

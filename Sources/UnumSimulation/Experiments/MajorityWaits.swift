@@ -36,8 +36,7 @@ enum MajorityWaits {
     for _ in 0..<writeCount {
       let nextWrite = cluster.time + writeInterval
       cluster.lastReceipt = nil
-      cluster.perform(.set(writer, 1))
-      cluster.awaitCopies(.majority, on: writer, within: timeout)
+      cluster.perform(.write(writer, Write(.set(1)).waiting(for: .majority, within: timeout)))
       while cluster.violation == nil {
         let isWaitOver = cluster.lastReceipt != nil
         if isWaitOver, cluster.time >= nextWrite { break }

@@ -16,7 +16,7 @@ package enum QuiescenceCheck {
     let suspicionsBefore = cluster.membershipLog.falseAlarms.suspicions
     if hasVoters {
       ConvergedVotersCheck.run(on: &cluster)
-      if let host = cluster.running.last { checkMajority(on: host, &cluster) }
+      if let host = cluster.running.last, ConvergedVotersCheck.canDecide(cluster) { write(.add(1), on: host, &cluster) }
     } else {
       for host in cluster.running where cluster.violation == nil { checkWrite(on: host, &cluster) }
     }
@@ -28,26 +28,14 @@ package enum QuiescenceCheck {
     if cluster.violation == nil { checkLeave(&cluster) }
   }
 
-  /// Checks that each process has counted its lost writes: those that are not ancestors of the final stamp.
+  /// Checks that each process has counted the losses that it reported.
   private static func checkLosses(_ cluster: inout Cluster) {
     for host in cluster.running {
       let status = cluster.status(of: host)
-      // Skip a node that has retracted a stamp because its clock was wrong by years. We cannot tell which writes its
-      // next stamp was built on.
-      guard status.retractions == 0, let actualLosses = cluster.losses(of: host) else { continue }
-      // Compare three figures: the node's counter, the losses that it reported as they happened, and the real losses.
-      let counted = Int(status.overwrittenWrites)
-      let reported = cluster.invariants.overwritten(host)
-      if counted > reported {
-        cluster.recordViolation(
-          .lossesAreReal, on: host, "counts \(counted) overwritten writes, and reported \(reported)")
-      }
-      let possibleLosses = counted + Int(status.unknownWrites)
-      if counted < reported || possibleLosses < actualLosses {
-        let counts = "\(counted) overwritten writes and \(status.unknownWrites) unknown ones"
-        cluster.recordViolation(
-          .lossesAreCounted, on: host, "counts \(counts), reported \(reported), and lost \(actualLosses)")
-      }
+      let counted = (overwritten: Int(status.overwrittenWrites), unknown: Int(status.unknownWrites))
+      let reported = cluster.invariants.reportedLosses(of: host)
+      guard counted != reported else { continue }
+      cluster.recordViolation(.lossesAreCounted, on: host, "counts \(counted), and reported \(reported)")
     }
   }
 
@@ -94,9 +82,7 @@ package enum QuiescenceCheck {
 
   private static func checkWrite(on host: Int, _ cluster: inout Cluster) {
     let value = Int64(1_000_000 + host)
-    cluster.perform(.set(host, value))
-    cluster.run(for: .milliseconds(400))
-    checkMajority(on: host, &cluster)
+    write(.set(value), on: host, &cluster)
     if cluster.violation == nil, cluster.nodes[host].stamp.value != value {
       cluster.recordViolation(.writable, on: host, "a write was refused or lost on a quiet network")
     }
@@ -105,12 +91,14 @@ package enum QuiescenceCheck {
     }
   }
 
-  /// Asks for a majority of copies of the host's stamp, and waits for the result.
-  private static func checkMajority(on host: Int, _ cluster: inout Cluster) {
+  /// Writes, and gives the write a second to spread. If the cluster has a size, the client waits for a majority.
+  private static func write(_ change: Write.Change, on host: Int, _ cluster: inout Cluster) {
+    let size = cluster.hosts[host].settings.size
+    let write = size == nil ? Write(change) : Write(change).waiting(for: .majority, within: .milliseconds(950))
     cluster.lastReceipt = nil
-    cluster.perform(.awaitCopies(host, .majority))
-    cluster.run(for: .milliseconds(600))
-    guard let size = cluster.hosts[host].settings.size, let receipt = cluster.lastReceipt else { return }
+    cluster.perform(.write(host, write))
+    cluster.run(for: .seconds(1))
+    guard let size, let receipt = cluster.lastReceipt else { return }
     let isMajorityRunning = 2 * cluster.running.count > size
     let hasWaitFailed = receipt.outcome != .copied
     guard isMajorityRunning, hasWaitFailed else { return }

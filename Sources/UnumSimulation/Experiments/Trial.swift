@@ -26,11 +26,16 @@ package struct Trial: Sendable {
   package var seedless = 0
   /// Whether every host's only seed is one name that resolves to all hosts, as in Kubernetes.
   package var sharesName = false
-  /// Whether each clock is wrong by up to 300 days. Even with the day or two that faults add, that is less than the
-  /// year that nodes tolerate. It also sets `settings.released` to 0, because nodes would otherwise correct a clock
-  /// that shows a time before Unum's release date.
+  /// The hosts whose clocks no fault touches.
+  package var rightClocks: [Int] = []
+  /// Whether each clock is wrong by up to 300 days from the start. This also sets `settings.released` to 0, because
+  /// nodes would otherwise take every slow clock for an unset one. So no clock may really be unset.
   package var hasWrongClocks = false {
-    didSet { if hasWrongClocks { settings.released = 0 } }
+    didSet {
+      guard hasWrongClocks else { return }
+      settings.released = 0
+      kinds.removeAll { $0 == .unsetClock }
+    }
   }
   /// Whether the last host introduces the others to each other. The other hosts are its seeds, and have no seeds
   /// themselves. The introducer leaves for good before the first fault, so only address books hold the cluster
@@ -49,7 +54,7 @@ package struct Trial: Sendable {
   /// The same trial without timed writes, forced writes, writes of single bits, or full batches.
   package var untimed: Trial {
     var trial = self
-    trial.kinds.removeAll { $0 == .timedWrites || $0 == .fullBatches || $0.forcesWrites }
+    trial.kinds.removeAll { $0 == .timedWrites || $0 == .fullBatches || $0 == .forcedWrites }
     return trial
   }
 
@@ -65,6 +70,10 @@ package struct Trial: Sendable {
     /// How often each kind of fault occurred.
     package var faults: [(kind: FaultKind, episodes: Int)]
     package var tally: VotingTally
+    /// How many writes `OrderRule` compared with an earlier one, and how often that was one that their node lacked.
+    package var orderedWrites: (all: Int, uninformed: Int)
+    /// How many waits were confirmed, and how many failed as overwritten.
+    package var waits: (confirmed: Int, overwritten: Int)
   }
 
   /// Runs the trial, perhaps with a planted bug, and without the `ignored` rules.
@@ -89,14 +98,18 @@ package struct Trial: Sendable {
     return Summary(
       violation: violation, settling: settling,
       trace: cluster.trace, membershipLog: cluster.membershipLog,
-      time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority))
+      time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority),
+      orderedWrites: cluster.invariants.order.compared, waits: (cluster.confirmedWaits, cluster.overwrittenWaits))
   }
 
   /// The trial's faults, and the repairs after them.
   func schedule(from start: Instant) -> Schedule {
-    Schedule(
+    var schedule = Schedule(
       seed: seed, hosts: permanentHosts, kinds: kinds, start: start, duration: faults, drawsRates: drawsRates,
       writesSwitch: writesSwitch, roles: roles, isWantedInTheEnd: isWantedInTheEnd)
+    schedule.keepClocksRight(on: rightClocks)
+    if settings.size == nil, roles == nil { schedule.replaceMajority(withCount: hosts / 2 + 1) }
+    return schedule
   }
 
   /// Waits until the cluster has converged and the faults' late effects are over. Returns the time to converge.

@@ -40,9 +40,6 @@ package struct TrialTotals: Sendable {
     var writeDraws = Generator(seed: seed, for: "timers")
     let hasTimers = writeDraws.chance(TrialTotals.shareWithTimers)
     if !hasTimers { trial = trial.untimed }
-    // A forced write hides which of the plain writes before it were lost, so half of these trials have no forced
-    // writes.
-    if writeDraws.chance(0.5) { trial.kinds.removeAll(where: \.forcesWrites) }
     trial.writesSwitch = writeDraws.chance(TrialTotals.shareWithSwitch)
     // This generator draws the cluster's configuration. Each unusual set-up gets a share of the trials.
     var shape = Generator(seed: seed, for: "shape")
@@ -56,7 +53,7 @@ package struct TrialTotals: Sendable {
     // These clusters begin to encrypt when their keys first change.
     if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
     trial.sharesName = shape.chance(0.15)
-    trial.hasWrongClocks = shape.chance(0.15)
+    drawClocks(of: &trial)
     if shape.chance(0.5) { trial.settings.size = trial.hosts }
     // These settings make a few nodes take the code paths of a large cluster.
     if shape.chance(0.25) {
@@ -65,6 +62,21 @@ package struct TrialTotals: Sendable {
       trial.settings.turnSpacing = .milliseconds(50)
     }
     return trial
+  }
+
+  /// Decides which clocks may be wrong: none in two trials of five, a minority in three of ten, and any in the others.
+  private static func drawClocks(of trial: inout Trial) {
+    var generator = Generator(seed: trial.seed, for: "right clocks")
+    var hosts = Array(0..<trial.hosts)
+    generator.shuffle(&hosts)
+    switch generator.below(10) {
+    case 0..<4:
+      trial.rightClocks = hosts
+      // These notifies put the generation ahead of the clocks, after which `OrderRule` promises nothing.
+      trial.kinds.removeAll { $0 == .highNotifies }
+    case 4..<7: trial.rightClocks = Array(hosts.prefix(trial.hosts / 2 + 1))
+    default: trial.hasWrongClocks = generator.chance(0.5)
+    }
   }
 
   /// The trial of a seed with one, three or five voters. Two trials in three leave out most of the faults that are not
@@ -81,6 +93,7 @@ package struct TrialTotals: Sendable {
     trial.hasIntroducer = false
     let hasTimers = trial.kinds.contains(.timedWrites)
     trial.kinds = drawFaultsWithVoters(seed: seed, hasTimers: hasTimers, using: &shape)
+    if trial.hasWrongClocks { trial.kinds.removeAll { $0 == .unsetClock } }
     // A full batch needs other numbers than 0 and 1.
     if trial.kinds.contains(.fullBatches) { trial.writesSwitch = false }
     // Few trials restore disks, because that voids the guarantees of Paxos, and so disables most of the checks.
@@ -120,7 +133,7 @@ package struct TrialTotals: Sendable {
     return FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: return hasTimers
-      case .forcedWrites, .splitForcedWrites: return false
+      case .forcedWrites: return false
       // Most trials leave out the next three kinds, because each crowds out other cases. With cloned disks, no new disk
       // is ever empty. Distant sites make rounds rare. Full batches take up most of a trial's steps.
       case .clonedDisk: return clonedDiskDraws.chance(0.3)

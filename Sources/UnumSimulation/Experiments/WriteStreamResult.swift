@@ -1,7 +1,7 @@
 // Writes in a stream: one client writes at a fixed rate, each time on a random node or always on the same one.
 //
 // One write at a time shows how fast a write travels. A stream shows whether it arrives before the next one starts. If
-// it does not, the next write is made without knowing of it, and one of the two is lost.
+// it does not, the next write still wins, but its node has served an old value until then.
 
 package import UnumCore
 
@@ -9,9 +9,8 @@ package import UnumCore
 package struct WriteStreamResult: Sendable {
   /// Writes that nodes accepted.
   package var accepted = 0
-  /// The writes that a concurrent write replaced. Each surviving write raises the generation by one, so all other
-  /// accepted writes were lost.
-  package var lost = 0
+  /// The writes whose node did not hold the previous write yet.
+  package var uninformed = 0
   /// Writes that nodes count as overwritten, and writes whose fate the nodes do not know.
   package var overwritten = 0
   package var unknown = 0
@@ -26,7 +25,7 @@ package struct WriteStreamResult: Sendable {
 
   package init() {}
 
-  package var lostShare: Double { Double(lost) / Double(max(1, accepted)) }
+  package var uninformedShare: Double { Double(uninformed) / Double(max(1, accepted)) }
 
   /// How long to wait for the last write. Probes and pulls repair whatever they can within seconds.
   private static let timeLimit: Duration = .seconds(5)
@@ -41,7 +40,6 @@ package struct WriteStreamResult: Sendable {
     let running = cluster.running
     guard let firstHost = running.first, writes > 0, rate > 0 else { return result }
     let start = cluster.time
-    let generationBefore = cluster.stamp(of: firstHost).generation
     let sentBefore = cluster.sent
     let lossesBefore = cluster.reportedLosses
     // Turn on the recording of each stamp that a node adopts.
@@ -51,8 +49,8 @@ package struct WriteStreamResult: Sendable {
       let offset = Duration.microseconds(Int64(Double(number) * 1_000_000 / rate))
       cluster.run(until: start + offset)
       let host = writer ?? generator.pick(running)
-      // Use distinct values. Otherwise two writes of one generation would make the same stamp.
-      cluster.perform(.set(host, Int64(1_000_000 + number)))
+      if let previous = acceptedWrites.last, cluster.stamp(of: host) < previous.stamp { result.uninformed += 1 }
+      cluster.perform(.set(host, Int64(number % 2)))
       acceptedWrites.append((cluster.stamp(of: host), cluster.time))
     }
     let end = cluster.time
@@ -68,8 +66,6 @@ package struct WriteStreamResult: Sendable {
     guard cluster.violation == nil else { return result }
     result.accepted = writes
     result.timeToAgree = cluster.time - end
-    let survivingWrites = Int(cluster.stamp(of: firstHost).generation - generationBefore)
-    result.lost = writes - survivingWrites
     result.overwritten = cluster.reportedLosses.overwritten - lossesBefore.overwritten
     result.unknown = cluster.reportedLosses.unknown - lossesBefore.unknown
     result.measureConvergence(acceptedWrites, cluster.publications ?? [], running)

@@ -24,10 +24,8 @@ package enum Action: Equatable, Sendable {
   case leave(Int)
   /// A client writes.
   case set(Int, Int64)
-  /// A client asks for any change that needs no voters, and may then wait for its copies.
-  case write(Int, Write.Change, isForced: Bool = false, wait: ClientWait? = nil)
-  /// A client waits until enough members have the host's current stamp.
-  case awaitCopies(Int, CopyGoal)
+  /// A client asks for any write.
+  case write(Int, Write)
   /// A client asks this host for the cluster's status.
   case askStatus(Int)
   /// The host's process has these alarms from now on.
@@ -48,6 +46,8 @@ package enum Action: Equatable, Sendable {
   case proxy(Int, isOn: Bool)
   /// The wall clock is set forward or back.
   case turnClock(Int, by: Duration)
+  /// The monotonic clock jumps. Backwards, this may only take back time in which the process was paused.
+  case shiftUptime(Int, by: Duration)
   /// The clocks run too fast by this many parts per million. The host must be down.
   case drift(Int, Int64)
   /// The host is busy: everything on it happens late, by up to this much. Zero ends that.
@@ -123,17 +123,13 @@ package enum Action: Equatable, Sendable {
   static func remountDisk(_ host: Int) -> Action { .mount(host, true) }
 }
 
-/// How a client waits for the copies of its write.
-package struct ClientWait: Equatable, Sendable {
-  /// It is below a second, so that the wait is over before a trial checks the next write.
-  package static let usualTimeout: Duration = .milliseconds(500)
+extension Write {
+  /// How long simulated clients usually wait for copies: so briefly that the wait is over before a trial's last checks.
+  static let usualWait: Duration = .milliseconds(500)
 
-  var goal: CopyGoal
-  var timeout: Duration
-
-  package init(_ goal: CopyGoal, within timeout: Duration = usualTimeout) {
-    self.goal = goal
-    self.timeout = timeout
+  /// This write, with a client that waits for its copies.
+  package func waiting(for goal: CopyGoal, within timeout: Duration? = nil) -> Write {
+    Write(change, waitFor: goal, timeout: timeout ?? Write.usualWait, isForced: isForced)
   }
 }
 

@@ -7,12 +7,13 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case lossyLink, flappingLink, outage, firewall, smallPaths, portMapping
   // Processes and machines.
   case crash, crashOfMany, vanish, restartOfAll, restartInThePast, move, renumbering, leave, duplicateAddress, upgrade
-  case pause, longPause, busyHost, clockJump, clockDrift, refusedHTTP, resets, halfOpen, idleTimeout, proxy
+  case pause, longPause, busyHost, clockJump, clockDrift, clockSkew, unsetClock
+  case refusedHTTP, resets, halfOpen, idleTimeout, proxy
   case brokenDisk, fullDisk, slowDisk, hangingDisk, rotation, overload
   // The world outside.
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
   // Load.
-  case writes, notifies, highNotifies, copies, timedWrites, forcedWrites, splitWrites, splitForcedWrites
+  case writes, notifies, highNotifies, copies, timedWrites, forcedWrites, splitWrites
   // Only with voters.
   case operations, turmoil, powerCut, wipedDisk, duplicateName, forgedVotes, voterPartition, emptyStart, restoredDisk
   case clonedDisk, sites, fullBatches
@@ -20,14 +21,12 @@ package enum FaultKind: String, CaseIterable, Sendable {
   /// The kinds that apply to a cluster without voters: all those declared before `operations`.
   package static let plain = Array(allCases.prefix { $0 != .operations })
 
-  var forcesWrites: Bool { self == .forcedWrites || self == .splitForcedWrites }
-
   /// Whether this kind restarts processes, or makes a running process start over, as a change of address does.
   var endsProcesses: Bool {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,
       .upgrade, .brokenDisk, .fullDisk, .renumbering, .turmoil, .powerCut, .wipedDisk, .duplicateName, .emptyStart,
-      .restoredDisk, .clonedDisk:
+      .restoredDisk, .clonedDisk, .unsetClock:
       true
     default: false
     }

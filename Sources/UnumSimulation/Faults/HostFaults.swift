@@ -7,6 +7,8 @@ enum HostFaults {
   static func plan(_ kind: FaultKind, _ episodes: inout EpisodeGenerator) {
     switch kind {
     case .pause, .longPause, .busyHost, .clockJump: planTimingFaults(kind, &episodes)
+    case .clockSkew: planSkews(&episodes)
+    case .unsetClock: planUnsetClocks(&episodes)
     case .refusedHTTP: planRefusals(&episodes)
     case .resets, .halfOpen:
       episodes.plan(every: 5, lasting: 1) { episodes, begin, _ in
@@ -85,6 +87,27 @@ enum HostFaults {
         episodes.add(.pause(host), at: begin)
         episodes.add(.resume(host), at: end)
       }
+    }
+  }
+
+  /// Plans wall clocks that are wrong for a while, and then step back to where they were. The errors range from too small
+  /// to count as a step, to most of a year.
+  private static func planSkews(_ episodes: inout EpisodeGenerator) {
+    let errors: [Duration] = [.milliseconds(200), .seconds(3), .seconds(120), .seconds(300 * secondsPerDay)]
+    episodes.plan(every: 5, lasting: 10) { episodes, begin, end in
+      let host = episodes.randomHost()
+      let error = episodes.generator.pick(errors) * episodes.generator.either(1, or: -1)
+      episodes.add(.turnClock(host, by: error), at: begin)
+      episodes.add(.turnClock(host, by: .zero - error), at: end)
+    }
+  }
+
+  /// Plans machines without a battery: they restart in 1970, and get the time later.
+  private static func planUnsetClocks(_ episodes: inout EpisodeGenerator) {
+    episodes.plan(every: 20, lasting: 10) { episodes, begin, end in
+      let host = episodes.randomHost()
+      episodes.addRestart(of: host, after: .turnClock(host, by: HostClock.unset), at: begin)
+      episodes.add(.turnClock(host, by: .zero - HostClock.unset), at: end)
     }
   }
 

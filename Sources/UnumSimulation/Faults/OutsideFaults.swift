@@ -63,7 +63,7 @@ enum OutsideFaults {
     of value: Int64, on host: Int, at time: Instant, _ episodes: inout EpisodeGenerator
   ) {
     let goal: CopyGoal = episodes.generator.either(.majority, or: .all)
-    episodes.add(.write(host, .set(value), wait: ClientWait(goal)), at: time)
+    episodes.add(.write(host, Write(.set(value)).waiting(for: goal)), at: time)
     let nextHost = (host + 1) % episodes.hosts
     if episodes.generator.chance(0.3) { episodes.add(.set(nextHost, value + 1), at: time) }
     // Sometimes ask for the status too, because status polls and waits for copies share a rate limit. `value` is

@@ -62,7 +62,7 @@ package struct Schedule: Sendable {
       PathFaults.plan(kind, &episodes)
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .duplicateAddress, .upgrade,
       .pause, .longPause, .busyHost, .clockJump, .clockDrift, .refusedHTTP, .resets, .halfOpen, .idleTimeout, .proxy,
-      .brokenDisk, .fullDisk, .slowDisk, .hangingDisk, .rotation, .renumbering, .overload:
+      .brokenDisk, .fullDisk, .slowDisk, .hangingDisk, .rotation, .renumbering, .overload, .clockSkew, .unsetClock:
       HostFaults.plan(kind, &episodes)
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
@@ -70,7 +70,7 @@ package struct Schedule: Sendable {
     case .sites: NetworkFaults.planSites(&episodes)
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .forcedWrites: TimedWriteEpisodes.planForced(&episodes)
-    case .splitWrites, .splitForcedWrites: SplitWriteEpisodes.plan(isForced: kind.forcesWrites, &episodes)
+    case .splitWrites: SplitWriteEpisodes.plan(&episodes)
     case .operations, .turmoil, .powerCut, .wipedDisk, .duplicateName, .forgedVotes, .voterPartition, .emptyStart,
       .restoredDisk, .clonedDisk, .fullBatches:
       guard let roles else { preconditionFailure("\(kind) needs voters") }
@@ -104,8 +104,9 @@ package struct Schedule: Sendable {
     for index in planned.indices {
       switch planned[index].action {
       case .set(let host, _): planned[index].action = .set(host, nextValue())
-      case .write(let host, .set, let isForced, let wait):
-        planned[index].action = .write(host, .set(nextValue()), isForced: isForced, wait: wait)
+      case .write(let host, var write):
+        write.change = .set(nextValue())
+        planned[index].action = .write(host, write)
       case .operate(let host, .set, let condition, let timeout):
         planned[index].action = .operate(host, .set(nextValue()), if: condition, within: timeout)
       case .operate(let host, .setTimed(_, let duration, let then), let condition, let timeout):
@@ -128,8 +129,9 @@ package struct Schedule: Sendable {
       case .set(let host, _): planned[index].action = .set(host, value)
       case .notify(let host, let ahead, _): planned[index].action = .notify(host, ahead: ahead, value)
       case .notifyNearCeiling(let host, let gap, _): planned[index].action = .notifyNearCeiling(host, below: gap, value)
-      case .write(let host, let change, let isForced, let wait):
-        planned[index].action = .write(host, change.forSwitch, isForced: isForced, wait: wait)
+      case .write(let host, var write):
+        write.change = write.change.forSwitch
+        planned[index].action = .write(host, write)
       case .operate(let host, .set, let condition, let timeout):
         planned[index].action = .operate(host, .set(value), if: condition, within: timeout)
       case .operate(let host, .add, let condition, let timeout):
@@ -138,6 +140,25 @@ package struct Schedule: Sendable {
         planned[index].action = .operate(host, change?.forSwitch, if: condition, within: timeout)
       default: break
       }
+    }
+  }
+
+  /// Leaves out all that would make these hosts' clocks wrong.
+  mutating func keepClocksRight(on hosts: [Int]) {
+    planned.removeAll { _, action in
+      switch action {
+      case .turnClock(let host, _), .drift(let host, _): hosts.contains(host)
+      default: false
+      }
+    }
+  }
+
+  /// Makes clients wait for this many copies in place of a majority, which nodes refuse unless they know the size.
+  mutating func replaceMajority(withCount count: Int) {
+    for index in planned.indices {
+      guard case .write(let host, var write) = planned[index].action, write.copies == .majority else { continue }
+      write.copies = .count(count)
+      planned[index].action = .write(host, write)
     }
   }
 

@@ -1,13 +1,13 @@
 internal import UnumCore
 
 /// Plans writes on both sides of a short partition, with a client that still waits for copies when the partition heals.
-/// The writes flip a switch, so the two sides often make the same stamp or value. Partitions and writes at random times
+/// The writes flip a switch, so the two sides often write the same value. Partitions and writes at random times
 /// would rarely meet like that.
 enum SplitWriteEpisodes {
   /// How long the client waits after the partition has ended: enough for two sides to find each other again.
   private static let healingTime: Duration = .seconds(3)
 
-  static func plan(isForced: Bool, _ episodes: inout EpisodeGenerator) {
+  static func plan(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 10, lasting: 2) { episodes, begin, end in
       let host = episodes.randomHost()
       let others = (0..<episodes.hosts).filter { $0 != host }
@@ -19,20 +19,20 @@ enum SplitWriteEpisodes {
       // The others flip the switch up to three times in the first half of the partition.
       let length = end - begin
       for flip in 1...episodes.generator.number(in: 1...3) {
-        let action = Action.write(episodes.generator.pick(others), .set(Int64(flip % 2)), isForced: isForced)
+        let action = Action.set(episodes.generator.pick(others), Int64(flip % 2))
         episodes.add(action, at: begin + length * flip / 8)
       }
 
-      // With a slow clock, the lone host's forced write loses to those earlier writes.
-      if isForced, episodes.generator.chance(0.5) {
+      // If its clock steps back now, the lone host cannot compare it, and its write loses to those earlier writes.
+      if episodes.generator.chance(0.5) {
         episodes.add(.turnClock(host, by: .zero - length), at: begin)
         episodes.add(.turnClock(host, by: length), at: end)
       }
       let writeTime = begin + length / 2
-      let waitEnd = min(end + healingTime, episodes.end + ClientWait.usualTimeout)
-      let wait = ClientWait(episodes.generator.pick([.majority, .all, .count(2)]), within: waitEnd - writeTime)
-      let value = Int64(episodes.generator.below(2))
-      episodes.add(.write(host, .set(value), isForced: isForced, wait: wait), at: writeTime)
+      let waitEnd = min(end + healingTime, episodes.end + Write.usualWait)
+      let goal: CopyGoal = episodes.generator.pick([.majority, .all, .count(2)])
+      let write = Write(.set(Int64(episodes.generator.below(2)))).waiting(for: goal, within: waitEnd - writeTime)
+      episodes.add(.write(host, write), at: writeTime)
     }
   }
 }

@@ -1,13 +1,13 @@
 internal import UnumCore
 
-/// Plans timed and forced writes, and changes of single bits. Timers are short, so that many end before other load
+/// Plans timed and forced writes, and changes of single bits, which only voters take. Timers are short, so that many end before other load
 /// overwrites them.
 enum TimedWriteEpisodes {
   static func plan(hasVoters: Bool, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in
       let isTimed = episodes.generator.chance(0.8)
       guard isTimed else {
-        episodes.addWrite(episodes.randomBitChange(hasVoters: hasVoters), hasVoters: hasVoters, at: begin)
+        episodes.addWrite(episodes.randomBitChange(), hasVoters: hasVoters, at: begin)
         return
       }
       let duration = episodes.randomDuration(hasVoters: hasVoters)
@@ -21,7 +21,7 @@ enum TimedWriteEpisodes {
       guard episodes.generator.chance(0.5) else { return }
       let changes = [
         episodes.randomTimedWrite(value, for: duration), .set(value + 1),
-        episodes.randomBitChange(hasVoters: hasVoters),
+        episodes.randomBitChange(),
       ]
       let change = episodes.generator.pick(changes)
       let wait = episodes.randomWait(within: duration)
@@ -29,14 +29,11 @@ enum TimedWriteEpisodes {
     }
   }
 
-  /// Plans forced writes of every kind. Voters have no use for them.
+  /// Plans forced writes, which matter only to a node that is not ready. Voters have no use for them.
   static func planForced(_ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 2, lasting: 1) { episodes, begin, _ in
       let value = Int64(episodes.generator.below(1000))
-      let changes = [
-        .set(value), .set(value), episodes.randomTimedWrite(value, for: .seconds(1)),
-        episodes.randomBitChange(hasVoters: false),
-      ]
+      let changes = [.set(value), .set(value + 1), episodes.randomTimedWrite(value, for: .seconds(1))]
       let change = episodes.generator.pick(changes)
       // A tool may force the same write on several hosts at once, and one of them may get another write.
       let hostCount = episodes.generator.pick([1, 1, 2, 4])
@@ -44,8 +41,8 @@ enum TimedWriteEpisodes {
         let host = episodes.randomHost()
         let time = begin + .microseconds(episodes.generator.below(3000))
         let changeForHost = episodes.generator.chance(0.8) ? change : episodes.generator.pick(changes)
-        let wait = episodes.generator.chance(0.5) ? ClientWait(.majority) : nil
-        episodes.add(.write(host, changeForHost, isForced: true, wait: wait), at: time)
+        let write = Write(changeForHost, isForced: true)
+        episodes.add(.write(host, episodes.generator.either(write, or: write.waiting(for: .majority))), at: time)
       }
     }
   }
@@ -71,10 +68,9 @@ extension EpisodeGenerator {
     return .setTimed(value, for: duration, then: then)
   }
 
-  /// A change of a random bit. With voters, we use only bits that keep the value positive and far from an overflow.
-  fileprivate mutating func randomBitChange(hasVoters: Bool) -> Write.Change {
-    let bits = hasVoters ? 40..<44 : 0..<64
-    return .setBit(generator.number(in: bits), to: generator.chance(0.5))
+  /// A change of a random bit, among those that keep the value positive and far from an overflow.
+  fileprivate mutating func randomBitChange() -> Write.Change {
+    .setBit(generator.number(in: 40..<44), to: generator.chance(0.5))
   }
 
   fileprivate mutating func addWrite(_ change: Write.Change, hasVoters: Bool, at time: Instant) {
@@ -84,8 +80,8 @@ extension EpisodeGenerator {
     if hasVoters {
       add(.operate(host, change, if: condition), at: time)
     } else {
-      let wait = generator.chance(0.1) ? ClientWait(.majority) : nil
-      add(.write(host, change, wait: wait), at: time)
+      let write = Write(change)
+      add(.write(host, generator.chance(0.1) ? write.waiting(for: .majority) : write), at: time)
     }
   }
 }

@@ -19,6 +19,8 @@ struct Invariants {
     var countedVoters: Int?
     var results = ResultRules()
     var stamps: StampRules
+    var transit = TransitTimes()
+    var losses = LossRules()
     var readiness = ReadinessRule()
     var datagrams = DatagramRules()
     var reflection = ReflectionRule()
@@ -47,6 +49,7 @@ struct Invariants {
   private var processes: [Process] = []
   private var disks: [DiskRules] = []
   private var receipts = ReceiptRule()
+  private(set) var order = OrderRule()
   private var earlyEnds = EarlyEndRule()
 
   // MARK: Recording events
@@ -62,11 +65,10 @@ struct Invariants {
     let settings = machine.settings
     let isImpostor = machine.borrowedAddress != nil
     let countedVoters = settings.size == nil ? settings.voters?.names.count : nil
-    let write = node.replica.register.tagged
     let processNumber = stampHistory.addProcess(with: node.stamp)
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
-      countedVoters: countedVoters, stamps: StampRules(write),
+      countedVoters: countedVoters, stamps: StampRules(node.stamp),
       readiness: ReadinessRule(from: time, settings),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
@@ -76,16 +78,20 @@ struct Invariants {
     processes[host].countdown.begin(node.stamp, timeLeft: machine.timeLeftOnDisk, at: time)
     earlyEnds.allowDrift(of: machine.clock)
     earlyEnds.recordStart(node.stamp, at: time)
-    history.linkEnd(of: write)
-    if let initial = settings.voters?.initial { history.allow(initial) }
+    if let initial = settings.voters?.initial { history.allow(initial, at: time) }
     writeBases.processStarted(host, at: time)
     load.processStarted(host, at: time)
     // The voters' initial stamp is part of the cluster's identity, so every disk counts as having stored it.
     var storedStamp = disks[host].synced
     if let synced = storedStamp, let initial = settings.voters?.initial { storedStamp = max(synced, initial) }
-    receipts.processStarted(host, with: write, stored: storedStamp, isVoter: node.votes != nil, at: time)
+    receipts.processStarted(host, with: node.stamp, stored: storedStamp, isVoter: node.votes != nil)
     trackOwnIncarnation(of: node, host)
     processes[host].copies.trackIncarnation(of: node, &stampHistory)
+  }
+
+  mutating func clockChanged(to clock: HostClock) {
+    history.allowDrift(of: clock)
+    order.clockChanged(to: clock)
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
@@ -103,7 +109,7 @@ struct Invariants {
       let mayBeClientsWrite = voting?.history.hasOpenSet(to: votes.state.stamp.value) == true
       if !mayBeClientsWrite { earlyEnds.check(votes.state.stamp, at: time, &findings) }
     }
-    if voting?.ledger.isCommitted(votes.state.stamp) == true { history.allow(votes.state.stamp) }
+    if voting?.ledger.isCommitted(votes.state.stamp) == true { history.allow(votes.state.stamp, at: time) }
     // A blank disk counts as having accepted the initial stamp.
     if let initial = voting?.history.initial { receipts.markAccepted(max(votes.state.stamp, initial), on: host) }
     return violation(findings, host, at: time)
@@ -151,14 +157,10 @@ struct Invariants {
   /// The stamp that the host's process published last.
   func published(_ host: Int) -> Stamp { processes[host].stamps.published }
 
-  /// How many writes of the host's process were lost, assuming that its stamp is final (see `Cluster.losses`).
-  func losses(of host: Int) -> Int? {
-    if history.hasHashCollision { return nil }
-    return processes[host].stamps.lossCount(history)
-  }
+  /// How long the stamp was in datagrams on its way to the host's process (see `TransitTimes`).
+  func transitTime(of stamp: Stamp, to host: Int) -> Duration? { processes[host].transit[stamp] }
 
-  /// How many writes the host's process has reported as overwritten.
-  func overwritten(_ host: Int) -> Int { processes[host].stamps.losses.overwritten.count }
+  func reportedLosses(of host: Int) -> (overwritten: Int, unknown: Int) { processes[host].losses.reported }
 
   func hasPendingRequest(on host: Int) -> Bool { processes[host].results.hasPendingRequest }
 
@@ -176,13 +178,17 @@ struct Invariants {
     // `DiskRules` do not apply to a voter: it shows what a majority of disks has, even if its own disk lags.
     let isVoter = processes[host].votingDisk != nil
     if !isVoter { disks[host].check(step, &findings) }
-    processes[host].results.check(step, publishedBefore: publishedBefore, &history, &findings)
+    processes[host].results.check(step, &history, &findings)
     if voting == nil { earlyEnds.check(step, &history, &findings) }
     processes[host].countdown.check(step, node, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
+    processes[host].transit.record(step)
+    let transit = processes[host].transit
+    processes[host].losses.check(step, history, transit, &findings)
     load.check(step, &findings)
     guard checksPairwiseRules else { return violation(findings, host, at: step.time) }
-    receipts.check(step, history, hosts: processes[host].countedVoters ?? members, &findings)
+    receipts.check(step, history, transit, hosts: processes[host].countedVoters ?? members, &findings)
+    order.check(step, &findings)
     processes[host].readiness.check(step, &findings)
     processes[host].datagrams.check(step, &findings)
     processes[host].reflection.check(step, &findings)

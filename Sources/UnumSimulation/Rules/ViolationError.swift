@@ -19,14 +19,18 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case stampsAreWritten
     /// Each request of a client gets exactly one result, and a notify gets it at once.
     case completedOnce
-    /// A node accepts the value that the client asked for, on top of the stamp that it held.
+    /// A node accepts the value that the client asked for, on top of the stamp that it held and of its timer's end.
     case resultsAreTrue
-    /// A forced write is above every stamp that was written before it on any host, and is not ahead of its node's
-    /// clock. A node makes a plain write instead only if its clock is unset, or its own stamp is ahead.
-    case forcedWritesWin
-    /// As soon as a node holds a write that does not keep its own last write, the node reports the loss.
+    /// With right clocks, no write replaces one that began after it was accepted. So no write is reported as overwritten,
+    /// and no wait fails as overwritten.
+    case laterWriteWins
+    /// Whatever the wall clocks say, no wait is confirmed for a write that lost to an earlier one with another value. The
+    /// tolerance is the time that the earlier write spent in datagrams.
+    case waitsAreTrue
+    /// A node reports within seconds that an earlier write, or one of unknown age, has replaced its last write.
     case lossIsTold
-    /// No write is reported as overwritten by a write that keeps it, or reported twice.
+    /// A write is reported as overwritten only by an earlier write with another value, never by its own timer's end, and
+    /// never twice.
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored
@@ -69,8 +73,8 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// If a node shows a stamp for a member, the member's process really held it. A node shows a member as behind only
     /// if it has heard from the member since the node's own stamp changed.
     case copiesAreShownTruly
-    /// A receipt never overstates the copies of a write, in memory or on disks; a concurrent write is a copy only if
-    /// a member has its value after the write. A receipt says "overwritten" only if that is true.
+    /// A receipt never overstates the copies of a write, in memory or on disks. It says "overwritten" only if that is
+    /// true.
     case receiptsAreTrue
     /// If a node confirms a majority, more than half of all hosts held the write. So at most one side of a partition
     /// can confirm one.
@@ -91,11 +95,6 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// No node overstates the time left of a timer, in a datagram or on its disk (see `CountdownRules`). So no stall,
     /// restart or change of proposer restarts a countdown.
     case timeLeftIsTrue
-    /// Without voters, a write on top of a timed write outranks the stamp in which the timer would end. With voters,
-    /// `historyIsLinearizable` covers this.
-    case endsUndoNoWrite
-    /// No timed write is reported as overwritten by its own end.
-    case endsAreNoCollisions
     /// After the faults, a quorum of voters ends a timed write by itself.
     case timersEndWithQuorum
 
@@ -136,9 +135,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case neverIsolated
     /// All nodes hold the same stamp.
     case oneValue
-    /// A process's counter of overwritten writes is no higher than the number of its `writeOverwritten` reports.
-    case lossesAreReal
-    /// Each write that was lost is counted by the process that accepted it, as overwritten or unknown.
+    /// A process's counters of overwritten and unknown writes agree with its reports.
     case lossesAreCounted
     /// No node lists a running member as suspect, dead or left.
     case aliveIsAlive

@@ -20,6 +20,17 @@ extension Cluster {
     return cluster
   }
 
+  /// A settled cluster that knows its size. The first three hosts are the seeds of all.
+  static func sized(hosts: Int, hasDisks: Bool = false, clockOffsets: [Duration] = [], seed: UInt64 = 1) -> Cluster {
+    var configuration = ClusterConfiguration(seed: seed, seeds: Array(repeating: .hosts(0, 1, 2), count: hosts))
+    configuration.settings.size = hosts
+    configuration.disks = hasDisks ? Array(0..<hosts) : []
+    configuration.clockOffsets = clockOffsets
+    var cluster = Cluster(configuration)
+    cluster.run(for: .seconds(8))
+    return cluster
+  }
+
   /// A cluster whose members know each other from the start, after it has run for `warmUp`.
   static func acquainted(
     hosts: Int, settings: Settings = .withoutReports, conditions: NetworkConditions = .lan, seed: UInt64 = 1,
@@ -107,7 +118,7 @@ extension Cluster {
     record.state = .suspect
     record.accuser = hosts[accuser].address
     let accusation = gossip(record, stamp: stamp(of: accuser), from: accuser, to: host)
-    receive(accusation, from: hosts[accuser].address, on: host)
+    receive(Packet(bytes: accusation, source: hosts[accuser].address), on: host)
   }
 
   // MARK: Network faults

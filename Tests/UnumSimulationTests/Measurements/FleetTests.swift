@@ -102,7 +102,8 @@ import UnumCore
       for fake in fakes {
         let record = Record(address: fake, incarnation: sender.incarnation, state: .alive, name: "fake", httpPort: 6379)
         let message = Message(sender: sender, stamp: .initial, digest: 0, body: .gossip, rumours: [record])
-        cluster.transmit(Wire.encode(message, cluster: Hash.of("unum")), from: source, sender: nil, to: destination)
+        let packet = Packet(bytes: Wire.encode(message, cluster: Hash.of("unum")), source: source)
+        cluster.transmit(packet, sender: nil, to: destination)
       }
     }
   }
@@ -140,8 +141,7 @@ import UnumCore
     for value: Int64 in 1...12 {
       cluster.run(for: .milliseconds(10))
       fakeCounts.append(cluster.nodes[writer].activeMembers.count - members)
-      cluster.write(value, on: writer)
-      cluster.perform(.awaitCopies(writer, .majority))
+      cluster.perform(.write(writer, Write(.set(value)).waiting(for: .majority)))
       cluster.run(for: .milliseconds(490))
       let receipt = cluster.lastReceipt
       #expect(receipt?.stamp.value == value)

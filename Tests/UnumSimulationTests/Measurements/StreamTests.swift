@@ -1,10 +1,10 @@
-// Writes in a stream: how many are lost, how long they take, and what they cost.
+// Writes in a stream: how many overtake the one before, how long they take, and what they cost.
 //
 // The budget of pushes was chosen from a curve (`Tests/Benchmarks/results/streams.csv`). This prints it,
 // in some minutes of one core: `UNUM_CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
 //
-// A write is `lost` if a concurrent write replaced it, and `unfinished` if it did not reach all nodes in time. Nodes
-// must count each lost write, as `overwritten` or as `unknown`. A writer normally sends to every member itself ("direct
+// A write is `uninformed` if its node did not hold the previous write yet, and `unfinished` if it did not reach all
+// nodes in time. Either way the later write wins. A writer normally sends to every member itself ("direct
 // mail"). With "fan-out", each node pushes the write on to a few others.
 
 import Foundation
@@ -43,32 +43,32 @@ import UnumSimulation
   }
 
   @Test(arguments: [5, 7, 20, 50, 64])
-  func `at fifty writes a second none is lost, and each is on all nodes in milliseconds`(hosts: Int) throws {
+  func `at fifty writes a second each is on all nodes in milliseconds, before the next`(hosts: Int) throws {
     let result = try stream(hosts: hosts, perSecond: 50)
 
     #expect(result.accepted == 300)
-    #expect(result.lost == 0)
+    #expect(result.uninformed == 0)
     #expect(result.overwritten == 0)
     #expect(result.unfinished == 0)
     #expect(result.convergence.percentile(99) < 2, "\(result.convergence)")
   }
 
   /// The next round of pushes reaches the nodes that one round misses.
-  @Test func `losing a tenth of all datagrams costs few writes`() throws {
+  @Test func `losing a tenth of all datagrams delays few writes`() throws {
     let result = try stream(hosts: 20, perSecond: 50, loss: 0.1)
-    #expect(result.lostShare <= 0.01, "\(result)")
+    #expect(result.uninformedShare <= 0.01, "\(result)")
     #expect(result.unfinished == 0)
   }
 
   @Test(arguments: [5, 20, 50])
-  func `at two hundred writes a second at most one of fifty is lost`(hosts: Int) throws {
+  func `at two hundred writes a second at most one of fifty arrives after the next`(hosts: Int) throws {
     let result = try stream(hosts: hosts, perSecond: 200)
-    #expect(result.lostShare <= 0.02, "\(result)")
-    #expect(result.lost <= result.overwritten + result.unknown, "\(result)")
+    #expect(result.uninformedShare <= 0.02, "\(result)")
+    #expect(result.overwritten + result.unknown == 0, "\(result)")
   }
 
   /// The other nodes notice no loss, so the node with the bad link has to tell them.
-  @Test func `one node with a bad link costs almost no writes`() throws {
+  @Test func `one node with a bad link delays almost no writes`() throws {
     let experiment = Experiment(hosts: 20)
     let result = try experiment.measure { cluster in
       let badHost = 7
@@ -81,7 +81,7 @@ import UnumSimulation
       return WriteStreamResult.run(on: &cluster, writes: 2_000, perSecond: 200, using: &generator)
     }
 
-    #expect(result.lost <= 4, "\(result)")
+    #expect(result.uninformed <= 4, "\(result)")
   }
 
   /// With fan-out, each node would send some 1,000 datagrams a second.
@@ -167,13 +167,13 @@ import UnumSimulation
   }
 
   /// At 1,000 writes a second the nodes reach their rate limits, so a push is sometimes too late for the next write.
-  @Test(arguments: [(rate: 500.0, maximumLost: 0), (rate: 1000, maximumLost: 4)])
-  func `five nodes keep the writes of a fast stream on random nodes`(rate: Double, maximumLost: Int) throws {
+  @Test(arguments: [(rate: 500.0, maximumUninformed: 0), (rate: 1000, maximumUninformed: 4)])
+  func `five nodes keep up with a fast stream on random nodes`(rate: Double, maximumUninformed: Int) throws {
     let result = try stream(hosts: 5, perSecond: rate, writes: 2_000)
-    #expect(result.lost <= maximumLost, "\(result)")
+    #expect(result.uninformed <= maximumUninformed, "\(result)")
   }
 
-  /// A write takes longer to arrive than the next one to start, so nearly all are lost; but nobody is flooded.
+  /// A write takes longer to arrive than the next one to start, but none is lost, and nobody is flooded.
   @Test func `ten thousand writes a second cost what the limit allows, and all agree when they end`() throws {
     let result = try stream(hosts: 5, perSecond: 10_000, writes: 10_000)
 
@@ -182,15 +182,16 @@ import UnumSimulation
     let limit = settings.pushRate + settings.pushBurst + Settings.replyRate + Settings.replyBurst
     let probeAllowance = 50
     #expect(result.sent.packets < Double(limit + probeAllowance))
-    #expect(result.lost > 0)
-    #expect(result.lost <= result.overwritten + result.unknown)
+    #expect(result.uninformed > 0)
+    #expect(result.overwritten + result.unknown == 0)
     #expect(result.unfinished == 0)
   }
 
   @Test(.enabled(if: TestVariable.isOn("UNUM_CURVE"), "It is a measurement; UNUM_CURVE=1 runs it."))
   func `the curve of rate, size, loss and bytes`() throws {
     print(
-      "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,lost,median ms,99 % ms,packets,bytes")
+      "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,uninformed,median ms,99 % ms,packets,bytes"
+    )
     let variants = [
       pushSettings(directMailUpTo: 64, fanout: 4, neighbours: 2, rate: 800),
       pushSettings(fanout: 4, neighbours: 2, rate: 800),
@@ -224,7 +225,7 @@ import UnumSimulation
       let writes = min(10 * rate, 2000)
       let result = try stream(hosts: hosts, perSecond: Double(rate), writes: writes, loss: loss, settings: settings)
       let figures = [
-        result.lostShare, result.convergence.median, result.convergence.percentile(99), result.sent.packets,
+        result.uninformedShare, result.convergence.median, result.convergence.percentile(99), result.sent.packets,
         result.sent.bytes,
       ]
       let text = figures.map { String(format: "%.4g", $0) }.joined(separator: ",")

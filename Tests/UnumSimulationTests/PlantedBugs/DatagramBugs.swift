@@ -75,7 +75,7 @@ enum DatagramBugs {
       bug.changeEffects { event, effects in
         guard let message = event.message else { return effects }
         let outsiders = message.rumours.map(\.address).filter { !$0.isHost }
-        return effects + outsiders.map { .notify(NotifyTarget($0, http: $0), Stamp.initial, Lineage.unknown) }
+        return effects + outsiders.map { .notify(NotifyTarget($0, http: $0), Stamp.initial) }
       }
     },
     PlantedBug(

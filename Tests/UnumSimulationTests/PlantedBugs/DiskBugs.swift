@@ -21,7 +21,7 @@ enum DiskBugs {
           guard case .complete(let request, _) = effect else { return true }
           return !completedEarly.contains(request)
         }
-        guard case .writeRequested(_, let request, _) = event else { return kept }
+        guard case .writeRequested(_, let request) = event else { return kept }
         guard !effects.contains(where: \.isCompletion), let stamp = effects.storedStamps.first else { return kept }
         completedEarly.insert(request)
         return kept + [.complete(request, .done(stamp))]
@@ -121,7 +121,7 @@ enum DiskBugs {
 extension [Effect] {
   fileprivate var storedStamps: [Stamp] {
     compactMap { effect in
-      guard case .store(let stamp, _, _) = effect else { return nil }
+      guard case .store(let stamp, _) = effect else { return nil }
       return stamp
     }
   }

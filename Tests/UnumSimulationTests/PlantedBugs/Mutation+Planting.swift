@@ -195,8 +195,8 @@ extension [Effect] {
   /// The effects with a changed stamp in each successful result.
   func changingResultStamps(_ change: (inout Stamp) -> Void) -> [Effect] {
     changingResults { _, result in
-      guard case .done(let stamp, let reason) = result else { return result }
-      return .done(modified(stamp, by: change), notForced: reason)
+      guard case .done(let stamp) = result else { return result }
+      return .done(modified(stamp, by: change))
     }
   }
 }

@@ -62,6 +62,7 @@ struct PlantedBug: Sendable {
     trial.settings.maximumLocalHealth = 2
     trial.disks = disks
     trial.roles = roles
+    trial.writesSwitch = rule == .laterWriteWins || rule == .waitsAreTrue
     if isEncrypted { trial.keys = KeyRing([.first]) }
     if hasSize { trial.settings.size = PlantedBug.hosts }
     if forgetsDead { trial.settings.tombstoneLifetime = .seconds(5) }

@@ -40,11 +40,15 @@ enum TimerBugs {
       breaks: .timersAreNeverEarly, under: [.timedWrites, .lies]
     ) { bug in
       var cookies = SeenCookies()
+      var held = Stamp.initial
+      bug.changeEffects { _, effects in
+        for case .publish(let stamp) in effects { held = stamp }
+        return effects
+      }
       bug.changeEvents { event in
         cookies.observe(event)
         guard let message = event.message, let source = event.source, !source.isHost else { return event }
-        let hasPlausibleGeneration = message.stamp.generation < 1000
-        guard message.stamp.timer != nil, hasPlausibleGeneration else { return event }
+        guard message.stamp.timer != nil, message.stamp == held else { return event }
         // Pass the outsider's stamp off as a member's gossip. The lowest incarnation keeps the member list unchanged.
         return event.rewritten(from: message.sender.address) { message in
           message.sender.cookie = cookies[message.sender.address]
@@ -83,13 +87,12 @@ enum TimerBugs {
     },
     PlantedBug(
       "a write on top takes the generation of the end",
-      breaks: .endsUndoNoWrite, noOtherRule: true, under: [.timedWrites]
+      breaks: .resultsAreTrue, under: [.timedWrites]
     ) { bug in
       var held = Stamp.initial
       bug.changeEffects { _, effects in
-        // A write on top of a timed write skips one generation, which is reserved for the timer's end.
         let changed = effects.changingResultStamps { stamp in
-          if stamp.generation == held.generation + 2 { stamp.generation -= 1 }
+          if let end = held.end, stamp > end { stamp.generation = end.generation }
         }
         for case .publish(let stamp) in effects { held = stamp }
         return changed
@@ -97,7 +100,7 @@ enum TimerBugs {
     },
     PlantedBug(
       "an end is reported as a lost write",
-      breaks: .endsAreNoCollisions, noOtherRule: true, under: [.timedWrites]
+      breaks: .lossIsTrue, under: [.timedWrites]
     ) { bug in
       bug.changeEffects { _, effects in
         effects.map { effect in
@@ -107,23 +110,14 @@ enum TimerBugs {
       }
     },
     PlantedBug(
-      "a forced write is a plain one",
-      breaks: .forcedWritesWin, noOtherRule: true, under: [.forcedWrites, .writes, .partition]
+      "a timer without a final value ends with 0 instead of the previous value",
+      breaks: .resultsAreTrue, noOtherRule: true, under: [.timedWrites]
     ) { bug in
       bug.changeEvents { event in
-        guard case .writeRequested(let change, let request, isForced: true) = event else { return event }
-        return .writeRequested(change, request)
-      }
-    },
-    PlantedBug(
-      "a timer without a final value ends with 0 instead of the previous value", breaks: .resultsAreTrue,
-      under: [.timedWrites]
-    ) { bug in
-      bug.changeEvents { event in
-        guard case .writeRequested(.setTimed(let value, let duration, then: nil), let request, _) = event else {
-          return event
-        }
-        return .writeRequested(.setTimed(value, for: duration, then: 0), request)
+        guard case .writeRequested(var write, let request) = event else { return event }
+        guard case .setTimed(let value, let duration, then: nil) = write.change else { return event }
+        write.change = .setTimed(value, for: duration, then: 0)
+        return .writeRequested(write, request)
       }
     },
   ]

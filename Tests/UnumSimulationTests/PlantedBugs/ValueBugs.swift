@@ -3,8 +3,7 @@
 // Each entry names a mistake and the rule that must catch it, `under` the faults that expose it. `noOtherRule` says
 // that only this rule catches it. The closure imitates the mistake by changing a node's events, effects or status.
 //
-// A stamp is a value with its generation, and its lineage tells which writes it was made on top of. No stamp is older
-// than `.initial`, so a bug hides a stamp from a node by replacing it with `.initial`.
+// No stamp is older than `.initial`, so a bug hides a stamp from a node by replacing it with `.initial`.
 
 import UnumCore
 import UnumSimulation
@@ -53,30 +52,31 @@ enum ValueBugs {
     ) { bug in
       bug.changeReceipts { $0.copies += 1 }
     },
-    PlantedBug("a concurrent write counts as a copy", breaks: .receiptsAreTrue, under: [.copies]) { bug in
+    PlantedBug(
+      "a node takes its local time as the generation, and compares no clocks",
+      breaks: .laterWriteWins, noOtherRule: true, under: [.partition, .writes], for: .seconds(30)
+    ) { bug in
+      let hourInMicroseconds: UInt64 = 3_600_000_000
+      bug.clock = { host, now in
+        host == PlantedBug.host ? Now(monotonic: now.monotonic, wall: now.wall - hourInMicroseconds) : now
+      }
+      bug.changeReceivedMessages { $0.clock = 0 }
+    },
+    PlantedBug(
+      "a wait counts any greater stamp as a copy",
+      breaks: .waitsAreTrue, noOtherRule: true, under: [.splitWrites], for: .seconds(30), hasSize: true
+    ) { bug in
       bug.changeReceipts { receipt in
         guard receipt.outcome == .overwritten else { return }
         receipt.isSuperseded = false
-        receipt.copies = PlantedBug.hosts
+        receipt.copies = receipt.needed
       }
     },
     PlantedBug(
-      "a write on top of a twin passes for a write on top of ours",
-      breaks: .receiptsAreTrue, under: [.splitWrites], for: .seconds(30), hasSize: true
+      "a stamp's age starts again at each node",
+      breaks: .waitsAreTrue, under: [.splitWrites], for: .seconds(30), hasSize: true
     ) { bug in
-      bug.confirmLostWrites { own, winnersBase in winnersBase == own }
-    },
-    PlantedBug(
-      "a greater forced ancestor with our value passes for a repetition of our write",
-      breaks: .receiptsAreTrue, under: [.splitForcedWrites], for: .seconds(30), hasSize: true
-    ) { bug in
-      bug.confirmLostWrites { own, winnersBase in winnersBase > own && winnersBase.hasSameContent(as: own) }
-    },
-    PlantedBug(
-      "lineages name stamps, so a lost twin is not reported",
-      breaks: .lossIsTold, under: [.splitWrites], for: .seconds(30)
-    ) { bug in
-      bug.nameStampsInLineages()
+      bug.changeReceivedMessagesOnAllHosts { $0.age.duration = .zero }
     },
     PlantedBug("a write that is kept is called overwritten", breaks: .receiptsAreTrue, under: [.copies]) { bug in
       bug.changeReceipts { $0.isSuperseded = true }
@@ -99,59 +99,41 @@ enum ValueBugs {
     PlantedBug("a notify never completes", breaks: .completedOnce, under: [.notifies]) { bug in
       bug.changeEffects { _, effects in effects.filter { !$0.isCompletion } }
     },
-    PlantedBug("a write completes with the generation before it", breaks: .resultsAreTrue, noOtherRule: true) { bug in
+    PlantedBug("a write completes with the generation before it", breaks: .resultsAreTrue) { bug in
       bug.changeEffects { event, effects in
         guard case .writeRequested = event else { return effects }
         return effects.changingResultStamps { $0.generation -= 1 }
       }
     },
-    PlantedBug("a lost write is silently forgotten", breaks: .lossIsTold, noOtherRule: true, under: [.writes]) { bug in
-      bug.changeStatusOnAllHosts { status in
-        status.unknownWrites += status.overwrittenWrites
-        status.overwrittenWrites = 0
-      }
+    PlantedBug(
+      "a lost write is silently forgotten",
+      breaks: .lossIsTold, noOtherRule: true, under: [.splitWrites], for: .seconds(30)
+    ) { bug in
+      bug.changeStatusOnAllHosts { $0.overwrittenWrites = 0 }
       bug.mapEffectsOnAllHosts { effect in
-        if case .report(.writeOverwritten) = effect { return nil }
-        return effect
+        if case .report(.writeOverwritten) = effect { nil } else { effect }
       }
+    },
+    PlantedBug("a stamp from a notify passes for a later write", breaks: .lossIsTold, for: .seconds(30)) { bug in
+      bug.changeReceivedMessagesOnAllHosts { $0.age.isKnown = true }
     },
     PlantedBug(
-      "a lost write is reported the wrong way round",
-      breaks: .lossIsTrue, noOtherRule: true, under: [.writes]
+      "a lost write is reported twice",
+      breaks: .lossIsTrue, noOtherRule: true, under: [.splitWrites], for: .seconds(30)
     ) { bug in
-      bug.mapEffectsOnAllHosts { effect in
-        guard case .report(.writeOverwritten(let write, let winner)) = effect else { return effect }
-        return .report(.writeOverwritten(winner, by: write))
+      bug.changeStatus { $0.overwrittenWrites *= 2 }
+      bug.changeEffects { _, effects in
+        effects + effects.filter { if case .report(.writeOverwritten) = $0 { true } else { false } }
       }
     },
-    PlantedBug("a write is reported as lost to whatever follows it", breaks: .lossIsTrue, under: [.writes]) { bug in
-      bug.reportFalseLosses { own, other in other.generation > own.generation }
-    },
-    PlantedBug("a write is reported as lost to one that it won against", breaks: .lossIsTrue, under: [.writes]) { bug in
-      bug.reportFalseLosses { own, other in other.generation == own.generation && other.value < own.value }
-    },
-    PlantedBug("a lost write is counted twice", breaks: .lossesAreReal, noOtherRule: true, under: [.writes]) { bug in
-      bug.changeStatusOnAllHosts { $0.overwrittenWrites *= 2 }
+    PlantedBug("every stamp seems a minute older than it is", breaks: .lossIsTrue, under: [.writes]) { bug in
+      bug.changeReceivedMessages { $0.age.duration += .seconds(60) }
     },
     PlantedBug(
       "a lost write is reported, and not counted",
-      breaks: .lossesAreCounted, noOtherRule: true, under: [.writes]
+      breaks: .lossesAreCounted, noOtherRule: true, under: [.splitWrites], for: .seconds(30)
     ) { bug in
       bug.changeStatusOnAllHosts { $0.overwrittenWrites = 0 }
-    },
-    PlantedBug(
-      "lineages are forgotten on their way",
-      breaks: .lossesAreCounted, under: [.partition, .writes], for: .seconds(30)
-    ) { bug in
-      bug.changeReceivedMessagesOnAllHosts { $0.lineage = .unknown }
-      bug.changeStatusOnAllHosts { $0.unknownWrites = 0 }
-    },
-    PlantedBug(
-      "a forced write is lost in silence",
-      breaks: .lossesAreCounted, under: [.partition, .forcedWrites], for: .seconds(30)
-    ) { bug in
-      bug.changeReceivedMessagesOnAllHosts { $0.lineage = .unknown }
-      bug.changeStatusOnAllHosts { $0.unknownWrites = 0 }
     },
     PlantedBug(
       "a node is authoritative from its first moment",
@@ -227,7 +209,7 @@ enum ValueBugs {
         return event
       }
       bug.changeEffects { event, effects in
-        guard case .writeRequested(_, let request, _) = event else { return effects }
+        guard case .writeRequested(_, let request) = event else { return effects }
         // The node never got the write, but this hook still sees the original event.
         return [.complete(request, .aboveCeiling(0))]
       }
@@ -250,76 +232,6 @@ extension Mutation {
     }
   }
 
-  /// Confirms a lost write if the node mistakes the base of its present stamp for that write.
-  fileprivate mutating func confirmLostWrites(when isMistaken: @escaping (_ own: Stamp, _ winnersBase: Stamp) -> Bool) {
-    var held: [Int: Stamp] = [:]
-    var bases: [Stamp: Stamp] = [:]
-
-    effects = { host, event, effects in
-      for case .publish(let stamp) in effects {
-        if case .writeRequested = event { bases[stamp] = held[host] }
-        held[host] = stamp
-      }
-      return effects.changingResults { _, result in
-        guard case .copied(var receipt) = result, receipt.isSuperseded != false else { return result }
-        guard let winner = held[host], let base = bases[winner], isMistaken(receipt.stamp, base) else { return result }
-        receipt.isSuperseded = false
-        receipt.copies = receipt.needed
-        return .copied(receipt)
-      }
-    }
-  }
-
-  /// Lets a node that holds a stamp see a write on top of any twin of that stamp as a write on top of its own.
-  fileprivate mutating func nameStampsInLineages() {
-    var held: [Int: StampWithLineage] = [:]
-    var bases: [Stamp: Stamp] = [:]
-
-    effects = { host, event, effects in
-      for case .publish(let stamp) in effects {
-        if case .writeRequested = event { bases[stamp] = held[host]?.stamp }
-      }
-      for case .send(let bytes, _) in effects {
-        guard let message = try? Wire.decode(bytes, cluster: defaultClusterHash) else { continue }
-        held[host] = StampWithLineage(message.stamp, message.lineage)
-      }
-      return effects
-    }
-    event = { host, event in
-      event.rewritten { message in
-        guard let own = held[host], bases[message.stamp] == own.stamp else { return }
-        message.lineage = own.lineage.child(of: own.stamp, tag: message.lineage.tag)
-      }
-    }
-  }
-
-  /// Makes each node report its own write as lost when it receives a stamp for which `isLost` holds.
-  fileprivate mutating func reportFalseLosses(when isLost: @escaping (_ own: Stamp, _ other: Stamp) -> Bool) {
-    var ownWrites: [Int: Stamp] = [:]
-    var reportedWrites: [Int: Stamp] = [:]
-
-    func falseReports(on host: Int, for event: Event) -> [Effect] {
-      guard let write = ownWrites[host], reportedWrites[host] != write else { return [] }
-      guard let source = event.source, source.isHost else { return [] }
-      guard let received = event.message?.stamp, isLost(write, received) else { return [] }
-      reportedWrites[host] = write
-      return [.report(.writeOverwritten(write, by: received))]
-    }
-
-    effects = { host, event, effects in
-      let reports = falseReports(on: host, for: event)
-      // A stamp counts as the node's own write if the node publishes it while completing a request.
-      let acceptsWrite = effects.contains { if case .complete(_, .done) = $0 { true } else { false } }
-      for case .publish(let stamp) in effects { ownWrites[host] = acceptsWrite ? stamp : nil }
-      // Do not report a write a second time when it really is lost.
-      let kept = effects.filter { effect in
-        guard case .report(.writeOverwritten(let write, _)) = effect else { return true }
-        return reportedWrites[host] != write
-      }
-      return reports + kept
-    }
-  }
-
   /// Makes each node ignore a stamp that has the generation of its own stamp, but another value.
   fileprivate mutating func ignoreConcurrentStamps() {
     var held: [Int: Stamp] = [:]
@@ -335,8 +247,8 @@ extension Mutation {
       return effects
     }
     event = { host, event in
-      if case .notified(let stamp, let lineage, let notifier, let request) = event {
-        return .notified(filtered(stamp, on: host), lineage, by: notifier, request)
+      if case .notified(let stamp, let notifier, let request) = event {
+        return .notified(filtered(stamp, on: host), by: notifier, request)
       }
       return event.rewritten { $0.stamp = filtered($0.stamp, on: host) }
     }

@@ -11,10 +11,10 @@ enum VoterBugs {
     withVoters("a stamp is sent to peers before it is committed", breaks: .onlyCommittedIsShown) { bug in
       var lastTargets: [Int: NotifyTarget] = [:]
       bug.effects = { host, _, effects in
-        for case .notify(let target, _, _) in effects { lastTargets[host] = target }
+        for case .notify(let target, _) in effects { lastTargets[host] = target }
         guard let target = lastTargets[host] else { return effects }
         let acceptedStamps = effects.compactMap { $0.votes?.state.stamp }
-        return effects + acceptedStamps.map { .notify(target, max($0, Stamp.initial), Lineage.unknown) }
+        return effects + acceptedStamps.map { .notify(target, max($0, Stamp.initial)) }
       }
     },
     withVoters(
@@ -32,7 +32,7 @@ enum VoterBugs {
       bug.effects = { _, _, effects in
         effects.rewritten(in: clusterHash) { message, _ in
           message.sender.durability = .inMemory
-          message.sender.stored = nil
+          message.sender.storedGeneration = nil
         }
       }
     },
@@ -153,7 +153,8 @@ enum VoterBugs {
       // Request IDs are unique across all hosts of a simulation.
       var pendingRequests: Set<RequestID> = []
       bug.effects = { _, event, effects in
-        if case .operationRequested(_, let request, _) = event { pendingRequests.insert(request) }
+        if case .writeRequested(_, let request) = event { pendingRequests.insert(request) }
+        if let request = event.readRequest { pendingRequests.insert(request) }
         for case .complete(let request, _) in effects { pendingRequests.remove(request) }
         return effects
       }
@@ -196,7 +197,7 @@ enum VoterBugs {
       var votes = store.last.votes
       votes.promised = Ballot(counter: 0, proposer: 1)
       // Append a record with these votes, and return the file's new bytes.
-      _ = store.next(store.last.stamp, store.last.lineage, votes: votes)
+      _ = store.next(store.last.stamp, votes: votes)
       return store.image
     }
   }
@@ -224,7 +225,7 @@ enum VoterBugs {
 extension Event {
   /// The request's ID, if the event is a client's read.
   fileprivate var readRequest: RequestID? {
-    guard case .operationRequested(ConsensusOperation(.read), let request, _) = self else { return nil }
+    guard case .readRequested(let request, _) = self else { return nil }
     return request
   }
 }

@@ -15,8 +15,7 @@ import UnumCore
     // Otherwise a closed connection would reveal at once that the old address is dead.
     settings.monitoredMembers = 0
     var cluster = Cluster.settled(hosts: 3, settings: settings)
-    cluster.write(5, on: 1)
-    cluster.perform(.awaitCopies(1, .count(4)))
+    cluster.perform(.write(1, Write(.set(5)).waiting(for: .count(4))))
     cluster.run(for: .milliseconds(10))
     return cluster
   }

@@ -6,13 +6,13 @@ import UnumCore
 import UnumSimulation
 
 @Suite(.simulationThreads) struct PermanentSplitTests {
-  /// A converged cluster that holds the value 7 in generation 3. `seeds` has each host's seed list.
+  /// A converged cluster that holds the value 7. `seeds` has each host's seed list.
   private func clusterWithValue(randomSeed: UInt64, seeds: [[[Int]]], down: [Int] = []) throws -> Cluster {
     var cluster = Cluster(ClusterConfiguration(seed: randomSeed, seeds: seeds))
     for host in down { cluster.perform(.crash(host)) }
     cluster.settle(within: .seconds(30))
     cluster.run(for: .seconds(4))
-    for _ in 0..<3 { cluster.write(7, on: seeds.count - 1) }
+    cluster.write(7, on: seeds.count - 1)
     cluster.run(for: .seconds(1))
     try cluster.check()
     return cluster
@@ -27,15 +27,17 @@ import UnumSimulation
     var cluster = try clusterWithValue(randomSeed: 1, seeds: seeds, down: [1, 2])
 
     for restart in 1...20 {
-      // Each value is lower than the last, so it can win only by a higher generation.
-      let value = Int64(-restart)
+      let previous = cluster.stamp(of: hosts - 1).value
       cluster.perform(.leave(0))
       // Vary the downtime, so that the restart meets the others' timers in different phases.
       cluster.run(for: .milliseconds(1100 + 137 * restart))
       cluster.perform(.start(0))
-      cluster.write(value, on: 0)
+      // The timer ends in the value that the seed held when it wrote.
+      cluster.perform(.write(0, Write(.setTimed(0, for: .seconds(60), then: nil))))
       cluster.run(for: .seconds(4))
-      #expect(cluster.stamp(of: hosts - 1) == Stamp(generation: UInt64(3 + restart), value: value))
+      #expect(cluster.stamp(of: hosts - 1).timer?.then == previous)
+      cluster.write(Int64(restart), on: 0)
+      cluster.run(for: .milliseconds(100))
     }
     try cluster.check()
   }
@@ -62,7 +64,7 @@ import UnumSimulation
     cluster.perform(.detect(3))
     cluster.write(9, on: 3)
     try cluster.requireConvergence(within: .seconds(2))
-    #expect(cluster.stamp(of: 0) == Stamp(generation: 4, value: 9))
+    #expect(cluster.distinctValues == [9])
   }
 
   @Test func `two nodes that knew each other only through a third meet after it has gone`() throws {

@@ -1,4 +1,4 @@
-// A switch has two values, so different writes often have one stamp or one value. Nodes must not mistake them for each
+// A switch has two values, so different writes often have one value. Nodes must not mistake them for each
 // other. A node "warns" by counting a write of its own as overwritten, or its fate as unknown.
 
 import Testing
@@ -9,47 +9,31 @@ import UnumSimulation
   /// The default timeout of a wait. It allows for several slow syncs in a row.
   private static let roundTime: Duration = .seconds(2)
 
-  private func cluster(of hosts: Int, hasDisks: Bool, seed: UInt64 = 1) -> Cluster {
-    var cluster = Cluster(seed: seed)
-    var settings = Settings()
-    settings.size = hosts
-    for host in 0..<hosts {
-      cluster.addHost(seeds: .hosts(0, 1, 2), settings: settings)
-      if hasDisks { cluster.addDisk(to: host) }
-    }
-    cluster.startProcesses(on: 0..<hosts)
-    cluster.run(for: .seconds(8))
-    return cluster
-  }
-
-  /// The seed decides which twin has the greater tag. A forced write loses only because its host's clock is slow.
-  @Test(arguments: [false, true], 1...4 as ClosedRange<UInt64>)
-  func `a wait fails if the other side of a partition had turned the switch on and off`(isForced: Bool, seed: UInt64) {
-    var cluster = cluster(of: 3, hasDisks: seed.isMultiple(of: 2), seed: seed)
+  /// Host 2's clock steps back just as it is cut off, so it cannot compare the clock, and its write loses.
+  @Test(arguments: [false, true])
+  func `a wait fails if the other side of a partition had turned the switch on and off`(hasDisks: Bool) {
+    var cluster = Cluster.sized(hosts: 3, hasDisks: hasDisks)
     cluster.perform(.turnClock(2, by: .seconds(-120)))
     cluster.partition([0, 1], [2])
     for value: Int64 in [1, 0] {
-      cluster.perform(.write(0, .set(value), isForced: isForced))
+      cluster.write(value, on: 0)
       cluster.run(for: .seconds(2))
     }
 
-    cluster.perform(.write(2, .set(1), isForced: isForced, wait: ClientWait(.all, within: .seconds(40))))
+    cluster.perform(.write(2, Write(.set(1)).waiting(for: .all, within: .seconds(40))))
     cluster.run(for: .seconds(1))
     cluster.heal()
     cluster.settle(within: .seconds(60))
 
     #expect(cluster.violation == nil)
     #expect(cluster.values == [0, 0, 0])
-    // A lineage names only the last forced ancestor, so the node cannot tell what came before that.
-    #expect(cluster.lastReceipt?.outcome == (isForced ? .unknown : .overwritten))
-    #expect(cluster.reportedLosses.overwritten + cluster.reportedLosses.unknown == 1)
+    #expect(cluster.lastReceipt?.outcome == .overwritten)
+    #expect(cluster.reportedLosses == (overwritten: 1, unknown: 0))
   }
 
-  @Test(arguments: [(hosts: 3, hasDisks: false), (3, true), (20, false), (20, true)], [false, true])
-  func `hosts that write one value at once all succeed, and none warns`(
-    setUp: (hosts: Int, hasDisks: Bool), isForced: Bool
-  ) {
-    var cluster = cluster(of: setUp.hosts, hasDisks: setUp.hasDisks)
+  @Test(arguments: [(hosts: 3, hasDisks: false), (3, true), (20, false), (20, true)])
+  func `hosts that write one value at once all succeed, and none warns`(setUp: (hosts: Int, hasDisks: Bool)) {
+    var cluster = Cluster.sized(hosts: setUp.hosts, hasDisks: setUp.hasDisks)
     var generator = Generator(seed: 2)
     let changes: [Write.Change] = [.set(1), .set(0), .setTimed(1, for: .seconds(60), then: nil)]
     let maximumGapsInMicroseconds = [1, 200, 1000, 5000]
@@ -59,7 +43,7 @@ import UnumSimulation
       let change = changes[round % changes.count]
       let maximumGap = maximumGapsInMicroseconds[round % maximumGapsInMicroseconds.count]
       for host in 0..<setUp.hosts {
-        cluster.perform(.write(host, change, isForced: isForced, wait: ClientWait(.all, within: Self.roundTime)))
+        cluster.perform(.write(host, Write(change).waiting(for: .all, within: Self.roundTime)))
         cluster.run(for: .microseconds(generator.below(maximumGap)))
       }
       cluster.run(until: cluster.time + Self.roundTime) { $0.confirmedWaits == (round + 1) * setUp.hosts }

@@ -19,7 +19,7 @@ import UnumSimulation
   /// Writes 1 for this duration, followed by 0, and lets the write spread. Returns when its timer is due.
   private func startTimer(for duration: Duration, on host: Int, _ cluster: inout Cluster) -> Instant {
     let end = cluster.time + duration
-    cluster.perform(.write(host, .setTimed(1, for: duration, then: 0)))
+    cluster.perform(.write(host, Write(.setTimed(1, for: duration, then: 0))))
     cluster.run(for: .milliseconds(500))
     return end
   }
@@ -74,7 +74,7 @@ import UnumSimulation
     // time if the node happens to wake for something else in between.
     for _ in 0..<10 {
       cluster.perform(.slow(0, .milliseconds(200)))
-      cluster.perform(.write(0, .setTimed(1, for: .seconds(1), then: 0)))
+      cluster.perform(.write(0, Write(.setTimed(1, for: .seconds(1), then: 0))))
       cluster.run(for: .milliseconds(550))
       cluster.perform(.slow(0, .zero))
       cluster.run(for: .milliseconds(460))
@@ -116,7 +116,7 @@ import UnumSimulation
 
     #expect(isReady)
     let timer = Stamp.Timer(duration: .seconds(5), then: 0)
-    #expect(cluster.stamp(of: newcomer) == Stamp(generation: 1, value: 1, timer: timer))
+    #expect(cluster.stamp(of: newcomer) == Stamp(generation: cluster.stamp(of: 0).generation, value: 1, timer: timer))
     try expectTimerEnd(at: end, within: .milliseconds(5), &cluster)
   }
 

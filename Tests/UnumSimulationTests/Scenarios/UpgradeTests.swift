@@ -52,7 +52,7 @@ import UnumSimulation
 
       // The rewrite really has used the extensions.
       let flagsOffset = 1
-      #expect(later[flagsOffset] != 0)
+      #expect(later[flagsOffset] != ours[flagsOffset])
       if message.body == .gossip { #expect(later[Wire.kindOffset] == FutureWireFormat.kind) }
     }
   }

@@ -96,7 +96,7 @@ extension Action {
   /// We leave out faults that turn clocks, because the test turns them itself. We also leave out timed and forced
   /// writes, whose timers would outlast the faults.
   private static let kinds = FaultKind.plain.filter {
-    ![.clockJump, .restartInThePast, .timedWrites, .forcedWrites].contains($0)
+    ![.clockJump, .clockSkew, .unsetClock, .restartInThePast, .timedWrites, .forcedWrites].contains($0)
   }
 
   /// Runs a minute of random faults, in which a random clock jumps every three seconds.
@@ -149,26 +149,24 @@ extension Action {
   }
 
   @Test(arguments: 1...10 as ClosedRange<UInt64>)
-  func `nodes whose clocks were wrong by many years converge once they are set right`(seed: UInt64) throws {
-    var cluster = clusterAfterFaults(seed: seed, maximumOffset: year * 6, correctsClocks: true)
+  func `nodes whose clocks were wrong by decades converge once they are set right`(seed: UInt64) throws {
+    var cluster = clusterAfterFaults(seed: seed, maximumOffset: year * 40, correctsClocks: true)
     try requireLastingConvergence(of: &cluster)
   }
 
   // MARK: Writes
 
-  /// The offset of a clock that was never set. A node recognises such a clock by the release date.
-  private static let neverSet = year * -50
-  private static let offsets: [Duration] = [.seconds(5), .seconds(-5), day, day * -1, year, year * -1, neverSet]
+  private static let offsets: [Duration] = [.seconds(5), .seconds(-5), day, day * -1, year, year * -1, HostClock.unset]
 
   @Test(arguments: offsets)
-  func `forced writes converge, and leave the value writable, with a wrong clock`(offset: Duration) {
-    let settings = offset == Self.neverSet ? Settings() : Self.withoutReleaseDate
+  func `writes converge, and leave the value writable, with a wrong clock`(offset: Duration) {
+    let settings = offset == HostClock.unset ? Settings() : Self.withoutReleaseDate
     var cluster = makeCluster(seed: 5, offsets: [offset, .zero, .zero], settings: settings)
     let writers = [1, 0, 2, 0, 1]
 
     for (number, writer) in writers.enumerated() {
-      let value = Int64(number)
-      cluster.perform(.write(writer, .set(value), isForced: true))
+      let value = Int64(number % 2)
+      cluster.write(value, on: writer)
       cluster.run(for: .seconds(3))
       #expect(cluster.values == [value, value, value])
     }
@@ -177,8 +175,9 @@ extension Action {
 
   /// Nodes with correct clocks refuse the notify's generation, so its value survives only if all clocks were wrong.
   @Test(arguments: [(wrongClocks: 1, finalValue: 7), (wrongClocks: 5, finalValue: 666)])
-  func `one notify cannot wedge a node whose clock was years ahead`(wrongClocks: Int, finalValue: Int64) {
-    let offset = year * 3
+  func `one notify cannot wedge a node whose clock was decades ahead`(wrongClocks: Int, finalValue: Int64) {
+    // The ceiling for members is 25 years above that for notifies.
+    let offset = year * 30
     let offsets = (0..<5).map { host in host < wrongClocks ? offset : .zero }
     var cluster = makeCluster(seed: 3, offsets: offsets)
     cluster.write(7, on: 4)

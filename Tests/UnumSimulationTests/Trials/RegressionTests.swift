@@ -1,19 +1,12 @@
 // Situations in which a trial once broke a rule, mostly because the rule or the trial was wrong. A random seed stops
 // reproducing a situation when the protocol changes, so each test scripts its situation and checks it with `#require`.
 //
-// A stamp is a value with its generation, and its lineage names the last few writes before it. `losses(of:)` is how
-// many of a host's writes were really lost. `check` throws if any rule was broken. An action's first argument is a
-// host.
+// `check` throws if any rule was broken. An action's first argument is a host.
 
 import Testing
 import UnumCore
 
 @testable import UnumSimulation
-
-extension Action {
-  /// An outsider sends the host a value over HTTP, in the generation that the host holds.
-  fileprivate static func notifyInSameGeneration(host: Int, value: Int64) -> Action { .notify(host, ahead: 0, value) }
-}
 
 @Suite(.simulationThreads) struct RegressionTests {
   // MARK: Voters
@@ -46,25 +39,6 @@ extension Action {
 
   // MARK: Lost writes
 
-  /// A node that started during a partition must keep tracking its write, even when all members that it knows hold it.
-  @Test func `no write is lost silently`() throws {
-    var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 3))
-    cluster.partition([0, 1], [2])
-    cluster.run(for: .seconds(5))
-    cluster.write(1, on: 0)
-    // The winner's lineage does not reach back to the first write.
-    for _ in 0..<2 * Lineage.reach { cluster.write(2, on: 2) }
-    cluster.run(for: .seconds(5))
-    try #require(cluster.status(of: 0).members.map(\.stamp?.value) == [1, 1], "hosts 0 and 1 hold the first write")
-
-    cluster.heal()
-    cluster.settle(within: .seconds(60))
-
-    #expect(cluster.losses(of: 0) == 1)
-    #expect(cluster.status(of: 0).unknownWrites == 1)
-    try cluster.check()
-  }
-
   /// The rules must not mistake the write's result for the notify's.
   @Test func `the rules track a write that is accepted while a notify is handled`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 1))
@@ -76,50 +50,31 @@ extension Action {
     cluster.perform(.resume(0))
     try #require(cluster.stamp(of: 0) == .initial)
 
-    // The first notify wakes the node, which accepts the write. The second overwrites it with a greater value.
-    cluster.perform(.notifyInSameGeneration(host: 0, value: 0))
-    try #require(cluster.stamp(of: 0) == Stamp(generation: 1, value: 1))
-    cluster.perform(.notifyInSameGeneration(host: 0, value: 2))
+    // The first notify wakes the node, which accepts the write. The second replaces it with a stamp of unknown age.
+    cluster.perform(.notify(0, ahead: 0, 0))
+    try #require(cluster.values == [1])
+    cluster.perform(.notify(0, ahead: 1, 0))
+    cluster.run(for: .seconds(4))
 
-    #expect(cluster.losses(of: 0) == 1)
+    #expect(cluster.invariants.reportedLosses(of: 0) == (overwritten: 0, unknown: 1))
     try cluster.check()
   }
 
-  @Test func `a write that was lost before the disk had it is not the base of the next`() throws {
+  @Test func `a write that was replaced before the disk had it is not the base of the next`() throws {
     var cluster = Cluster.settled(hosts: 2, disks: [0])
     cluster.perform(.slowDisk(0, .milliseconds(500)))
     cluster.write(1, on: 0)
-    cluster.write(2, on: 1)
+    cluster.run(for: .milliseconds(1))
+    cluster.write(0, on: 1)
     cluster.run(for: .milliseconds(100))
-    try #require(cluster.stamp(of: 0).value == 2)
+    try #require(cluster.stamp(of: 0).value == 0)
     try #require(cluster.invariants.hasPendingRequest(on: 0))
 
-    cluster.write(3, on: 0)
+    cluster.perform(.write(0, Write(.setTimed(1, for: .seconds(60), then: nil))))
     cluster.run(for: .seconds(3))
 
-    #expect(cluster.stamp(of: 1) == Stamp(generation: 2, value: 3))
-    #expect(cluster.losses(of: 0) == 1)
-    #expect(cluster.losses(of: 1) == 0)
-    #expect(cluster.status(of: 0).overwrittenWrites == 1)
-    try cluster.check()
-  }
-
-  @Test func `a lost write may count as replaced by a forced one that waits for the disk`() throws {
-    var cluster = Cluster.settled(hosts: 2, disks: [0])
-    cluster.partition([0], [1])
-    cluster.write(1, on: 0)
-    cluster.write(2, on: 1)
-    cluster.run(for: .milliseconds(500))
-
-    // The forced write waits behind a plain one, so the disk never gets it before both time out.
-    cluster.perform(.slowDisk(0, .seconds(60)))
-    cluster.write(3, on: 0)
-    cluster.perform(.write(0, .set(4), isForced: true))
-    cluster.heal()
-    cluster.run(for: .seconds(40))
-
-    try #require(cluster.status(of: 0).replacedWrites == 1)
-    #expect(cluster.losses(of: 0) == 0)
+    #expect(cluster.stamp(of: 1).timer?.then == 0)
+    #expect(cluster.reportedLosses == (overwritten: 0, unknown: 0))
     try cluster.check()
   }
 
@@ -170,7 +125,7 @@ extension Action {
     let stamp = cluster.stamp(of: 2)
     let receiver = cluster.hosts[0].address
     let target = NotifyTarget(receiver, http: receiver.with(port: DefaultPort.http))
-    let notify = Effect.notify(target, stamp, Lineage.unknown)
+    let notify = Effect.notify(target, stamp)
     let gossip = cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0)
     let datagram = Effect.send(gossip, to: receiver)
     cluster.send(isNotify ? notify : datagram, from: 2, delay: .seconds(10))
@@ -254,7 +209,7 @@ extension Action {
     try #require(IncarnationRules.outdatedSenderRecord(for: arrival, in: cluster.nodes[0]) != nil)
 
     // The datagram is the only one that waits in the socket's buffer.
-    cluster.hosts[0].socket = [(bytes, record.address, cluster.time)]
+    cluster.hosts[0].socket = [(Packet(bytes: bytes, source: record.address), cluster.time)]
     cluster.perform(.resume(0))
 
     #expect(cluster.nodes[0].claim(about: record.address) == nil)
@@ -292,7 +247,7 @@ extension Action {
     cluster.invariants.allowClaim(
       Adversary.Claim(address: lie.address, incarnation: lie.incarnation, source: lie.address))
 
-    cluster.receive(cluster.gossip(lie, stamp: .initial, from: 1, to: 0), from: lie.address, on: 0)
+    cluster.receive(Packet(bytes: cluster.gossip(lie, stamp: .initial, from: 1, to: 0), source: lie.address), on: 0)
     cluster.accuse(1, by: 2)
 
     try expectLieIsExcused(&cluster)

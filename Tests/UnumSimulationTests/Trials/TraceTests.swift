@@ -37,6 +37,7 @@ import UnumSimulation
       (.pause(1), "n1 is stopped"),
       (.turnClock(1, by: .milliseconds(-1500)), "n1's wall clock is turned by -1.5 s"),
       (.turnClock(0, by: .seconds(-7200)), "n0's wall clock is turned by -7200 s"),
+      (.shiftUptime(0, by: .seconds(5)), "n0's uptime jumps by 5 s"),
       (.drift(2, -20), "n2's clocks run 20 ppm too slow"),
       (.slow(0, .milliseconds(300)), "n0 is busy: up to 0.3 s late"),
       (.refuseHTTP(1, true), "n1's HTTP port refuses"),
@@ -75,9 +76,10 @@ import UnumSimulation
   }
 
   @Test func `a write is described with its result`() {
+    let stamp = "5 of generation \(HostClock.epoch + 4_000_001)"
     #expect(
       traceLines(.set(0, 5)) == [
-        "-- a client sets 5 on n0", "n0 holds 5 of generation 1", "n0 answers request 1: it is 5 of generation 1",
+        "-- a client sets 5 on n0", "n0 holds \(stamp)", "n0 answers request 1: it is \(stamp)",
       ])
   }
 
@@ -125,7 +127,7 @@ import UnumSimulation
 
     let lines = cluster.trace.lines
     #expect(lines.count { $0.hasSuffix("-- a client sets 5 on n1") } == 1)
-    #expect(lines.count { $0.hasSuffix("n1 answers request 1: it is 5 of generation 1") } == 1, "\(lines)")
+    #expect(lines.count { $0.contains("n1 answers request 1: it is 5 of generation ") } == 1, "\(lines)")
     #expect(!lines.contains { $0.contains("n0 answers") }, "the results of notifies must be left out")
   }
 

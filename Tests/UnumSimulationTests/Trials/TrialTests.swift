@@ -99,13 +99,28 @@ func expectRulesHold(in trial: Trial, sourceLocation: SourceLocation = #_sourceL
     let actions = switchTrials.flatMap { $0.schedule(from: Instant(microseconds: 0)).planned.map(\.action) }
     let values = actions.compactMap { action -> Int64? in
       switch action {
-      case .set(_, let value), .write(_, .set(let value), _, _), .operate(_, .set(let value), _, _): value
+      case .set(_, let value), .operate(_, .set(let value), _, _): value
+      case .write(_, let write): if case .set(let value) = write.change { value } else { nil }
       default: nil
       }
     }
 
     #expect(switchTrials.count > 20)
     #expect(Set(values) == [0, 1])
+  }
+
+  /// The rules about order pass for free unless nodes write without the last write, and some writes really lose.
+  @Test func `trials compare writes across partitions, and have waits that succeed and waits that lose`() async {
+    let summaries = await Parallel.map(Array(1...40 as ClosedRange<UInt64>)) { seed in
+      var trial = TrialTotals.trial(seed, hosts: 3, faults: .seconds(30))
+      trial.kinds.removeAll { ![.splitWrites, .writes, .copies, .clockSkew, .unsetClock].contains($0) }
+      return trial.run()
+    }
+
+    #expect(summaries.compactMap(\.violation) == [])
+    #expect(summaries.count { $0.orderedWrites.uninformed > 0 } >= 10)
+    #expect(summaries.count { $0.waits.confirmed > 0 } >= 30)
+    #expect(summaries.count { $0.waits.overwritten > 0 } >= 3)
   }
 
   @Test func `the same seed gives the same run, and another seed a different one`() {

@@ -61,7 +61,7 @@ package struct Host: Sendable {
   /// The time of a wake-up that was scheduled while the host was busy. It stays late even if the host recovers.
   var lateWakeUp: Instant?
   /// Datagrams that its process has not read yet, oldest first.
-  var socket: ArraySlice<(bytes: [UInt8], from: Address, arrived: Instant)> = []
+  var socket: ArraySlice<(packet: Packet, arrived: Instant)> = []
   var loadShedder = LoadShedder()
   /// When the process adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)

@@ -6,14 +6,17 @@ internal import UnumCore
 /// A machine's two clocks as functions of the true time.
 package struct HostClock: Sendable {
   /// The monotonic clock's reading at the true zero: machines were switched on at different times.
-  private let origin: Int64
+  private var origin: Int64
   /// How fast both clocks drift, in parts per million; a cheap crystal is off by less than 100.
   package private(set) var drift: Int64 = 0
   /// How far the wall clock is ahead of the truth, in microseconds; negative is behind.
   private var offset: Int64 = 0
 
-  /// The true wall clock at the simulation's zero, microseconds since 1970 (2026-11-21).
+  /// The true wall clock at the simulation's zero, microseconds since 1970 (a day after the release).
   package static let epoch: UInt64 = 1_795_300_000_000_000
+
+  /// The error of a clock that was never set: it shows a day in 1970.
+  package static let unset: Duration = .seconds(-56 * 365 * 86_400)
 
   init(origin: Int64) { self.origin = origin }
 
@@ -36,8 +39,14 @@ package struct HostClock: Sendable {
     return time
   }
 
-  /// Sets the wall clock forward or back; the monotonic one cannot be set.
+  /// Whether the wall clock shows the true time.
+  var isRight: Bool { offset == 0 && drift == 0 }
+
+  /// Sets the wall clock forward or back.
   mutating func turn(by duration: Duration) { offset += duration.microseconds }
+
+  /// Makes the monotonic clock jump, as a faulty hypervisor does.
+  mutating func shiftUptime(by duration: Duration) { origin += duration.microseconds }
 
   /// Sets the drift. Call it only while the host is down: it makes the monotonic clock jump.
   mutating func set(drift: Int64) { self.drift = drift }

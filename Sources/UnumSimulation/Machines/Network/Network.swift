@@ -9,8 +9,7 @@ internal import UnumCore
 struct Network {
   /// A copy of a datagram that will arrive.
   struct Arrival {
-    var bytes: [UInt8]
-    var from: Address
+    var packet: Packet
     var to: Address
     var delay: Duration
   }
@@ -28,7 +27,7 @@ struct Network {
   /// When the burst of losses to each host ends.
   private var burstUntil: [Instant] = []
   /// Old datagrams to replay. New ones replace them at random, so that some very old ones stay.
-  private var pastDatagrams: [(bytes: [UInt8], from: Address, to: Address)] = []
+  private var pastDatagrams: [(packet: Packet, to: Address)] = []
 
   init(seed: UInt64, conditions: NetworkConditions) {
     base = conditions
@@ -92,27 +91,27 @@ struct Network {
   /// Adds to `arrivals` the copies of a datagram that will arrive. `sender` is nil for the adversary, which no
   /// impairment affects, and `receiver` is nil if no host has the address.
   mutating func carry(
-    _ bytes: [UInt8], from: Address, sender: Int?, to: Address, receiver: Int?, at time: Instant,
-    into arrivals: inout [Arrival]
+    _ packet: Packet, sender: Int?, to: Address, receiver: Int?, at time: Instant, into arrivals: inout [Arrival]
   ) {
-    keepForReplay(bytes, from, to)
+    keepForReplay(packet, to)
     if replayGenerator.chance(conditions.replay), !pastDatagrams.isEmpty {
       let old = pastDatagrams[replayGenerator.below(pastDatagrams.count)]
-      arrivals.append(Arrival(bytes: old.bytes, from: old.from, to: old.to, delay: drawDelay()))
+      arrivals.append(Arrival(packet: old.packet, to: old.to, delay: drawDelay()))
     }
     let copies = duplicationGenerator.chance(conditions.duplication) ? 2 : 1
     for _ in 0..<copies {
       let isLost = lossGenerator.chance(conditions.loss)
       let isLostInBurst = drawBurstLoss(to: receiver, at: time)
       let transitTime = drawDelay() + conditions.distance(from: sender, to: receiver)
-      let deliveredBytes = drawDamage(to: bytes)
+      var delivered = packet
+      delivered.bytes = drawDamage(to: packet.bytes)
       guard let receiver, !isLost, !isLostInBurst else { continue }
       if let sender {
-        let pathLoss = lossRate(from: sender, to: receiver) { $0.affectsDatagram(ofSize: bytes.count) }
+        let pathLoss = lossRate(from: sender, to: receiver) { $0.affectsDatagram(ofSize: packet.bytes.count) }
         if pathLoss >= 1 { continue }
         if pathLoss > 0, lossGenerator.chance(pathLoss) { continue }
       }
-      arrivals.append(Arrival(bytes: deliveredBytes, from: from, to: to, delay: transitTime))
+      arrivals.append(Arrival(packet: delivered, to: to, delay: transitTime))
     }
   }
 
@@ -151,11 +150,11 @@ struct Network {
     return bytes
   }
 
-  private mutating func keepForReplay(_ bytes: [UInt8], _ from: Address, _ to: Address) {
+  private mutating func keepForReplay(_ packet: Packet, _ to: Address) {
     if pastDatagrams.count < Network.maximumPastDatagrams {
-      pastDatagrams.append((bytes, from, to))
+      pastDatagrams.append((packet, to))
     } else if conditions.replay > 0, replayGenerator.chance(0.1) {
-      pastDatagrams[replayGenerator.below(pastDatagrams.count)] = (bytes, from, to)
+      pastDatagrams[replayGenerator.below(pastDatagrams.count)] = (packet, to)
     }
   }
 

@@ -11,7 +11,7 @@ struct NodeSnapshot {
   init(of node: Node) {
     stamp = node.replica.register.stamp
     memberCount = node.memberCount
-    acceptedWrites = node.replica.register.ownWrites.accepted
+    acceptedWrites = node.replica.ownWrites.accepted
     retractions = node.replica.register.retractions
   }
 

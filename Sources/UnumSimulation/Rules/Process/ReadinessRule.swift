@@ -49,12 +49,11 @@ struct ReadinessRule {
       switch effect {
       case .send(let bytes, _) where DatagramPreview(bytes)?.isAuthoritative == true:
         findings.broken(.authorityIsEarned, "is authoritative for \(step.shownStamp), and heard nobody")
-      case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
-        findings.broken(.authorityIsEarned, "writes \(stamp), and heard nobody")
       case .publishState(let state) where state.waitReason == nil:
         findings.broken(.authorityIsEarned, "is ready with \(step.shownStamp), and heard nobody")
       default:
-        continue
+        guard let write = step.ownWrite(acceptedBy: effect) else { continue }
+        findings.broken(.authorityIsEarned, "writes \(write.stamp), and heard nobody")
       }
     }
   }
@@ -78,18 +77,15 @@ struct ReadinessRule {
       if unresolvedSeeds.isEmpty {
         deadline = min(deadline, step.time + ReadinessRule.allowingForDrift(settings.joinTimeout))
       }
-    case .writeRequested(.set, let request, isForced: true),
-      .writeRequested(.setTimed(_, _, then: .some), let request, isForced: true):
-      if !step.hasVoters { forcedRequests.insert(request) }
+    case .writeRequested(let write, let request) where write.isForced:
+      if case .setTimed(_, _, then: nil) = write.change { return }
+      forcedRequests.insert(request)
     default: return
     }
   }
 
   private func acceptsForcedWrite(_ step: Step) -> Bool {
-    step.effects.contains { effect in
-      guard case .complete(let request, .done(_, notForced: nil)) = effect else { return false }
-      return forcedRequests.contains(request)
-    }
+    step.effects.compactMap(step.ownWrite).contains { forcedRequests.contains($0.request) }
   }
 
   private var hasMetMajority: Bool {
@@ -100,7 +96,6 @@ struct ReadinessRule {
 
   /// Whether the process holds a written stamp that is not its own write of this step.
   private func knowsOfAWrite(_ step: Step) -> Bool {
-    // If this step is a write, generation 1 may be that very write.
-    if case .writeRequested = step.event { step.latest.generation > 1 } else { step.latest.generation > 0 }
+    if case .writeRequested = step.event { step.previousLatest.generation > 0 } else { step.latest.generation > 0 }
   }
 }

@@ -21,11 +21,9 @@ extension Action {
     case .resume(let host): "n\(host) resumes"
     case .leave(let host): "n\(host) is asked to leave"
     case .set(let host, let value): "a client sets \(value) on n\(host)"
-    case .write(let host, let change, let isForced, let wait):
-      "a client asks n\(host) to \(change.description)" + Action.description(ofForce: isForced, wait)
+    case .write(let host, let write): "a client asks n\(host) to \(write.description)"
     case .askStatus(let host): "a client asks n\(host) for the status"
     case .setAlarms(let host, let alarms): "n\(host) has the alarms \(alarms.names)"
-    case .awaitCopies(let host, let goal): "a client waits for copies of n\(host)'s value (\(goal))"
     case .notify(let host, let ahead, let value):
       "somebody outside notifies n\(host) of \(value), \(ahead) generations ahead"
     case .notifyNearCeiling(let host, let below, let value) where below < 0:
@@ -33,6 +31,7 @@ extension Action {
     case .notifyNearCeiling(let host, let below, let value):
       "somebody outside notifies n\(host) of \(value), \(below) generations below its ceiling"
     case .turnClock(let host, let duration): "n\(host)'s wall clock is turned by \(duration.formatted)"
+    case .shiftUptime(let host, let duration): "n\(host)'s uptime jumps by \(duration.formatted)"
     case .drift(let host, let drift) where drift < 0: "n\(host)'s clocks run \(-drift) ppm too slow"
     case .drift(let host, let drift): "n\(host)'s clocks run \(drift) ppm too fast"
     case .slow(let host, .zero): "n\(host) is not busy"
@@ -90,12 +89,6 @@ extension Action {
     if let expectation { text += " if \(expectation.description)" }
     if let timeout { text += " within \(timeout.formatted)" }
     return text
-  }
-
-  private static func description(ofForce isForced: Bool, _ wait: ClientWait?) -> String {
-    let force = isForced ? ", forced" : ""
-    guard let wait else { return force }
-    return "\(force), and waits for copies (\(wait.goal))"
   }
 }
 

@@ -7,7 +7,8 @@ extension Effect {
   var isOutgoing: Bool {
     switch self {
     case .send, .notify, .resolve, .dial: true
-    case .keepConnections, .publish, .retract, .complete, .publishState, .report, .left, .store, .publishMembers,
+    case .keepConnections, .publish, .retract, .accepted, .complete, .publishState, .report, .left, .store,
+      .publishMembers,
       .publishStatus, .confirmFresh, .storeVotes:
       false
     }
@@ -26,12 +27,12 @@ extension Effect {
     case .complete(let request, .done):
       // The result of a notify is routine: members notify each other all the time, and it is just the node's stamp.
       return !step.handlesNotify(request)
-    case .retract, .complete, .report, .left: return true
+    case .retract, .accepted, .complete, .report, .left: return true
     }
   }
 
   private func reportsChange(to stamp: Stamp) -> Bool {
-    if case .report(.valueChanged(_, stamp, _, _)) = self { return true }
+    if case .report(.valueChanged(_, stamp, _)) = self { return true }
     return reportsTimerEnd(in: stamp)
   }
 

@@ -8,11 +8,9 @@ extension Event {
     case .timePassed: "its timer fires"
     case .received(let bytes, let from): "\(datagram(bytes)) from \(from)"
     case .datagramDropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
-    case .writeRequested(let change, let request, isForced: true):
-      "request \(request.number): \(change.description), forced"
-    case .writeRequested(let change, let request, isForced: false): "request \(request.number): \(change.description)"
-    case .operationRequested(let operation, let request, _): "request \(request.number): \(operation.description)"
-    case .notified(let stamp, _, let notifier, let request):
+    case .writeRequested(let write, let request): "request \(request.number): \(write.description)"
+    case .readRequested(let request, _): "request \(request.number): read"
+    case .notified(let stamp, let notifier, let request):
       "request \(request.number): notify of \(stamp.description) by \(notifier)"
     case .resolved(let seed, _, let failure?): "seed \(seed): \(failure)"
     case .resolved(let seed, let addresses, failure: nil): "seed \(seed) is at \(spaceSeparated(addresses))"
@@ -22,7 +20,6 @@ extension Event {
     case .connectionEnded(let member): "the connection to \(member) ended"
     case .dialCompleted(let member, isOpen: true): "\(member) accepts a connection"
     case .dialCompleted(let member, isOpen: false): "\(member) refuses a connection"
-    case .copiesWanted(let stamp, _, _, let request, _): "request \(request.number): copies of \(stamp.description)"
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .statusRequested: "a client wants the cluster's status"
     case .alarmsChanged(let alarms) where alarms.isEmpty: "its alarms are: none"
@@ -42,7 +39,7 @@ extension Effect {
   var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
-    case .notify(let target, let stamp, _): "notify of \(stamp.description) to \(target.http)"
+    case .notify(let target, let stamp): "notify of \(stamp.description) to \(target.http)"
     case .keepConnections(let members) where members.isEmpty: "monitors nobody"
     case .keepConnections(let members): "monitors \(spaceSeparated(members))"
     case .publishMembers: "has another list of members"
@@ -50,9 +47,10 @@ extension Effect {
     case .dial(_, let http): "tries \(http)"
     case .publish(let stamp): "holds \(stamp.description)"
     case .retract(let stamp): "holds \(stamp.description) in place of a stamp above the ceiling"
+    case .accepted(let request, let stamp): "waits for copies of \(stamp.description) for request \(request.number)"
     case .complete(let request, let result): "answers request \(request.number): \(result.description)"
     case .storeVotes(let record, _, _): "stores \(record.description)"
-    case .store(let stamp, _, _): "stores \(stamp.description)"
+    case .store(let stamp, _): "stores \(stamp.description)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .publishState(let state): "is \(state.stateDescription)"
     case .report, .confirmFresh: ""
@@ -64,15 +62,17 @@ extension Effect {
 extension RequestResult {
   var description: String {
     switch self {
-    case .done(let stamp, notForced: nil): "it is \(stamp.description)"
-    case .done(let stamp, _): "it is \(stamp.description), not forced"
+    case .done(let stamp): "it is \(stamp.description)"
     case .conditionFailed(let stamp): "the condition fails at \(stamp.description)"
     case .overflow(let stamp): "the sum overflows at \(stamp.description)"
     case .timerRunning(let stamp): "a timer runs at \(stamp.description)"
     case .notApplied(let problem): "not applied (\(problem.code.rawValue))"
     case .unknown(let problem): "unknown (\(problem.code.rawValue))"
+    case .copied(let receipt) where receipt.isSuperseded != false: "\(receipt.stamp.description) is \(receipt.outcome)"
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.description)"
     case .aboveCeiling(let ceiling): "above generation \(ceiling)"
+    case .noVoters: "that needs voters"
+    case .noSize: "a majority needs a size"
     case .overloaded: "too many are waiting"
     case .notReady(let reason): "this node is \(reason.stateDescription)"
     case .notStored(let reason): "the disk failed (\(reason))"
@@ -99,6 +99,15 @@ extension UnreadyReason {
     case .withoutSeat: "a voter without its seat"
     case .notStoring(let reason): "without a working disk (\(reason))"
     }
+  }
+}
+
+extension Write {
+  var description: String {
+    var text = ConsensusOperation(change, if: condition).description
+    if isForced { text += ", forced" }
+    if let copies { text += ", and wait for copies (\(copies.text))" }
+    return text
   }
 }
 

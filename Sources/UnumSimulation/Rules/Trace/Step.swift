@@ -5,16 +5,16 @@ struct Step {
   var host: Int
   var event: Event
   var effects: [Effect]
-  /// The write that the node showed before the event.
-  var previouslyShown: TaggedStamp
-  /// The write that the node shows after the event.
-  var shownWrite: TaggedStamp
-  /// The write that the next one goes on top of. It differs from `shownWrite` while a write waits for the disk.
-  var latestWrite: TaggedStamp
-  /// The tags of the node's own writes.
-  var tags: TagSource
+  /// The stamp that the node showed before the event, and the one that it shows after it.
+  var previouslyShown: Stamp
+  var shownStamp: Stamp
+  /// The base of the node's next write, before and after the event. It is not shown while a write waits for the disk.
+  var previousLatest: Stamp
+  var latest: Stamp
   /// Whether the node's deadline is still in the past after the event.
   var isOverdue: Bool
+  /// The `Packet.transitStart` of the event's datagram.
+  var transitStart: Instant?
   var time: Instant
   /// The host's wall clock.
   var wall: UInt64
@@ -22,44 +22,28 @@ struct Step {
   var previousSenderRecord: RecordSnapshot?
   var hasVoters = false
 
-  var shownStamp: Stamp { shownWrite.stamp }
-  var latest: Stamp { latestWrite.stamp }
-  var hasWriteWaitingForDisk: Bool { latestWrite != shownWrite }
-
-  /// Which write the node held when it showed this stamp in this step. Of several twins, it kept the greatest.
-  func write(with stamp: Stamp) -> TaggedStamp {
-    if stamp == shownStamp { return shownWrite }
-    let own = accepts(stamp) ? tags.tagged(stamp) : nil
-    let candidates = [own, previouslyShown, previouslyShown.end, receivedWrite, receivedWrite?.end]
-    return candidates.compactMap { $0 }.filter { $0.stamp == stamp }.max() ?? TaggedStamp(stamp)
-  }
-
-  private var receivedWrite: TaggedStamp? {
+  /// The stamp that the event brings from another node, or from outside.
+  var receivedStamp: Stamp? {
     switch event {
-    case .received(let bytes, _): DatagramPreview(bytes).map { TaggedStamp($0.stamp, tag: $0.tag) }
-    case .notified(let stamp, let lineage, _, _): StampWithLineage(stamp, lineage).tagged
+    case .received(let bytes, _): DatagramPreview(bytes)?.stamp
+    case .notified(let stamp, _, _): stamp
     default: nil
     }
   }
 
-  /// Whether this step confirms a write with this stamp to a client.
-  func accepts(_ stamp: Stamp) -> Bool {
-    effects.contains { effect in
-      guard case .complete(let request, .done(stamp, _)) = effect else { return false }
-      return !handlesNotify(request)
+  /// The write that this effect accepts, if the node made it alone. The result of a notify names somebody else's write,
+  /// and `VotingRules` checks the results of voters.
+  func ownWrite(acceptedBy effect: Effect) -> (request: RequestID, stamp: Stamp)? {
+    switch effect {
+    case .accepted(let request, let stamp), .complete(let request, .done(let stamp)):
+      hasVoters || handlesNotify(request) ? nil : (request, stamp)
+    default: nil
     }
-  }
-
-  /// Whether a `.done` result in this step confirms a write that this node made alone. It does not for a notify, which
-  /// brings somebody else's write, or with voters, whose results `VotingRules` checks.
-  var confirmsOwnWrites: Bool {
-    if case .notified = event { return false }
-    return !hasVoters
   }
 
   /// Whether this step's event is the notify with this request ID.
   func handlesNotify(_ request: RequestID) -> Bool {
-    guard case .notified(_, _, _, let notifyRequest) = event else { return false }
+    guard case .notified(_, _, let notifyRequest) = event else { return false }
     return notifyRequest == request
   }
 

@@ -29,7 +29,7 @@ struct TrafficRule {
       let isFromOutside = Host.slot(of: source) == nil
       if isFromOutside || datagram.kind?.isRequest == true { requests += 1 }
     }
-    if case .copiesWanted = step.event { copyWaitStart = step.time }
+    for case .accepted in step.effects { copyWaitStart = step.time }
     for case .send in step.effects { sent += 1 }
     if settings.voters != nil { checkConsensus(step, &findings) }
     var allowance = baseAllowance(members: members) + TrafficRule.allowancePerRequest * requests
@@ -42,7 +42,7 @@ struct TrafficRule {
   /// Rounds come as fast as clients ask, so consensus has a limit of its own.
   private mutating func checkConsensus(_ step: Step, _ findings: inout ViolationCollector) {
     switch step.event {
-    case .operationRequested, .writeRequested, .stored: consensusCauses += 1
+    case .readRequested, .writeRequested, .stored: consensusCauses += 1
     case .received(let bytes, _) where DatagramPreview(bytes)?.kind == .consensus: consensusCauses += 1
     default: break
     }

@@ -20,10 +20,11 @@ struct DiskRules: Sendable {
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     guard let synced else { return }
     for effect in step.effects {
-      switch effect {
-      case .complete(_, .done(let stamp, _)) where step.confirmsOwnWrites:
+      if let (_, stamp) = step.ownWrite(acceptedBy: effect) {
         greatestConfirmed = max(greatestConfirmed, stamp)
         if stamp > synced { findings.broken(.writesAreStored, "answers \(stamp), and the disk has \(synced)") }
+      }
+      switch effect {
       case .publish(let stamp):
         if stamp > synced, mustBeSyncedBeforeShown(stamp, in: step) {
           findings.broken(.writesAreStored, "shows \(stamp), and the disk has \(synced)")

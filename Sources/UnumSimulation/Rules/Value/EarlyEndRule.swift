@@ -30,11 +30,10 @@ struct EarlyEndRule {
   mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
     for case .publish(let stamp) in step.effects {
       recordStart(stamp, at: step.time)
-      history.linkEnd(of: step.write(with: stamp))
       let isNewEnd = startsByEnd[stamp] != nil && !history.wasWritten(stamp)
       guard isNewEnd else { continue }
       check(stamp, at: step.time, &findings)
-      history.allow(stamp)
+      history.allow(stamp, at: step.time)
     }
   }
 

@@ -1,101 +1,73 @@
-// Checks a process's account of its lost writes against the `WriteHistory`.
+// Checks a process's account of its lost writes against the true times in the `WriteHistory`.
 //
-// A write is kept by what was written on top of it, by a greater write with its value and timer that its process has
-// held since, and by whatever keeps those. Any other write is lost, and its process must say so.
+// A write is lost if an earlier write replaces it, unless that has the same value and no timer. A process answers only
+// for its last write.
 
 internal import UnumCore
 
 /// The rules about the lost writes of one process.
 struct LossRules {
-  private(set) var overwritten: Set<Stamp> = []
-  /// The accepted writes, and whether each was forced.
-  private var accepted: [TaggedStamp: Bool] = [:]
-  /// All writes that the process has made or adopted.
-  private var held: Set<TaggedStamp> = []
-  /// The latest accepted write, followed by the writes since then that keep it. Empty once the write is lost.
-  private var keepers: [TaggedStamp] = []
+  private(set) var reported = (overwritten: 0, unknown: 0)
+  private var requestTimes: [RequestID: Instant] = [:]
+  /// The accepted writes that have not been reported.
+  private var unreported: Set<Stamp> = []
+  /// The last write, for as long as the process may owe a report of it.
+  private var last: (stamp: Stamp, requestedAt: Instant)?
+  /// When that report is overdue.
+  private var deadline = Instant.distantFuture
 
-  mutating func recordAccepted(_ write: TaggedStamp, isForced: Bool) {
-    accepted[write] = isForced
-    held.insert(write)
-    keepers = [write]
-  }
-
-  /// Checks a step, after its accepted writes are recorded. `adopted` has the writes that the process held in it.
   mutating func check(
-    _ step: Step, adopted: [TaggedStamp], _ history: WriteHistory, _ findings: inout ViolationCollector
+    _ step: Step, _ history: WriteHistory, _ transit: TransitTimes, _ findings: inout ViolationCollector
   ) {
-    for case .report(.writeOverwritten(let stamp, let winner)) in step.effects {
-      let own = step.tags.tagged(stamp)
-      let write = accepted[own] == nil ? step.write(with: stamp) : own
-      checkOverwritten(write, by: step.write(with: winner), step, history, &findings)
-    }
-    held.formUnion(adopted)
-    guard let write = keepers.first else { return }
-    if step.reportsLoss(of: write.stamp) { return keepers.removeAll() }
-    if keepers.last == step.latestWrite { return }
-    // The shown write may have come earlier, while the accepted one waited for the disk.
-    for candidate in adopted + [step.shownWrite] where keepers.last != candidate && isKept(by: candidate, history) {
-      keepers.append(candidate)
-    }
-    if keepers.last == step.latestWrite { return }
-    guard isKept(by: step.latestWrite, history) || history.hasHashCollision else {
-      return findings.broken(.lossIsTold, "\(write.stamp) was replaced by \(step.latest)")
-    }
-    keepers.append(step.latestWrite)
-  }
-
-  private func isKept(by write: TaggedStamp, _ history: WriteHistory) -> Bool {
-    keepers.reversed().contains { keeper in
-      let isRepetition = write > keeper && write.stamp.hasSameContent(as: keeper.stamp)
-      return isRepetition || history.mayBe(write, onTopOf: keeper)
-    }
-  }
-
-  /// Checks a report that one of the process's writes was overwritten.
-  private mutating func checkOverwritten(
-    _ write: TaggedStamp, by winner: TaggedStamp, _ step: Step, _ history: WriteHistory,
-    _ findings: inout ViolationCollector
-  ) {
-    // A node judges by its latest write, which may still wait for the disk.
-    let isKept = history.certainlyKeeps(write, in: winner) && history.certainlyKeeps(write, in: step.latestWrite)
-    if isKept, winner == write.end {
-      return findings.broken(.endsAreNoCollisions, "\(write.stamp) is reported as overwritten by its own end")
-    }
-    let isFirstReport = overwritten.insert(write.stamp).inserted
-    let isPlausible = isFirstReport && accepted[write] != nil && winner >= write && !isKept
-    if isPlausible || history.hasHashCollision { return }
-    findings.broken(.lossIsTrue, "\(write.stamp) is reported as overwritten by \(winner.stamp)")
-  }
-
-  /// How many accepted writes are certainly lost, if `final` is the last write. Plain writes below a forced one are not
-  /// counted, because it may have replaced them on purpose.
-  func count(in final: TaggedStamp, _ history: WriteHistory) -> Int {
-    guard let first = accepted.keys.min() else { return 0 }
-    var kept: Set<TaggedStamp> = []
-    var keptContents: Set<Stamp> = []
-    for write in held.union([final]).sorted(by: >) {
-      let content = Stamp(generation: 0, value: write.stamp.value, timer: write.stamp.timer)
-      guard write == final || kept.contains(write) || keptContents.contains(content) else { continue }
-      keptContents.insert(content)
-      guard history.insertPath(to: write, from: first, into: &kept) else { return 0 }
-    }
-    return accepted.count { write, isForced in
-      let mayBeReplaced = !isForced && write.stamp.generation < history.greatestForcedGeneration
-      return !kept.contains(write) && !mayBeReplaced
-    }
-  }
-}
-
-extension Step {
-  /// Whether this step says that the process's last write, with this stamp, is lost or may be.
-  fileprivate func reportsLoss(of stamp: Stamp) -> Bool {
-    effects.contains { effect in
+    if case .writeRequested(_, let request) = step.event, !step.hasVoters { requestTimes[request] = step.time }
+    for effect in step.effects {
+      if let (request, stamp) = step.ownWrite(acceptedBy: effect) {
+        unreported.insert(stamp)
+        last = (stamp, requestTimes.removeValue(forKey: request) ?? step.time)
+        deadline = .distantFuture
+      }
       switch effect {
-      case .report(.writeOverwritten), .report(.writesUnknown), .retract: true
-      case .report(.writesReplaced(let last)): last >= stamp
-      default: false
+      case .report(.writeOverwritten(let write, let winner)):
+        reported.overwritten += 1
+        checkOverwritten(write, by: winner, step, history, &findings)
+        checkReport(of: write, &findings)
+      case .report(.writeUnknown(let write, _)):
+        reported.unknown += 1
+        checkReport(of: write, &findings)
+      case .report(.stalled(let stall)) where deadline < .distantFuture: deadline = deadline + stall
+      default: break
       }
     }
+    checkSilence(step, history, transit, &findings)
   }
+
+  private func checkOverwritten(
+    _ write: Stamp, by winner: Stamp, _ step: Step, _ history: WriteHistory, _ findings: inout ViolationCollector
+  ) {
+    let isEarlier = history.mayLookEarlier(winner, than: history.time(of: write) ?? step.time, at: step.time)
+    if isEarlier, winner > write, !winner.keeps(write) { return }
+    findings.broken(.lossIsTrue, "\(write) is reported as overwritten by \(winner)")
+  }
+
+  private mutating func checkReport(of write: Stamp, _ findings: inout ViolationCollector) {
+    if last?.stamp == write { last = nil }
+    if unreported.remove(write) == nil { findings.broken(.lossIsTrue, "reports \(write) twice, or never accepted it") }
+  }
+
+  /// Checks that the process does not keep quiet while it holds an earlier write, or one whose age it cannot know.
+  private mutating func checkSilence(
+    _ step: Step, _ history: WriteHistory, _ transit: TransitTimes, _ findings: inout ViolationCollector
+  ) {
+    guard let (write, requestedAt) = last, step.shownStamp != write, step.shownStamp != write.end else { return }
+    let held = step.shownStamp
+    if held.keeps(write) || history.mayLookLater(held, than: requestedAt, transit: transit[held], at: step.time) {
+      last = nil
+      return
+    }
+    deadline = min(deadline, step.time + LossRules.reportTimeout)
+    if step.time > deadline { findings.broken(.lossIsTold, "\(write) was replaced by \(held)") }
+  }
+
+  /// A node waits two seconds for a stamp's age, and a busy one wakes up late.
+  private static let reportTimeout: Duration = .seconds(3)
 }

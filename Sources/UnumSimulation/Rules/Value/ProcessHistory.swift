@@ -11,8 +11,6 @@ struct ProcessHistory {
   }
 
   let startedAt: Instant
-  /// The base of the process's next write.
-  private(set) var latest = Stamp.initial
   private var listedSince: [Address: Instant] = [:]
   private var history: [Adoption] = []
 
@@ -33,7 +31,6 @@ struct ProcessHistory {
   func adoption(at time: Instant) -> Adoption? { history.last { $0.since <= time } }
 
   mutating func append(_ step: Step, localAddress: Address, tombstoneLifetime: Duration) {
-    latest = step.latest
     if case .moved = step.event { listedSince = [:] }
     for effect in step.effects {
       switch effect {

@@ -1,9 +1,12 @@
 // Compares what a client hears about the copies of its write with what processes and their disks really had.
 //
-// A member that is counted may have crashed a moment ago. So we count every process that ever held the write or one on
-// top of it (see `WriteHistory`), or held its value and timer, with no lesser stamp, after the wait began. For a
-// majority, however, we count hosts, so that a host that has restarted counts once. Two majorities share a host, so the
-// two sides of a partition can never both confirm one.
+// A member that is counted may have crashed a moment ago. So we count every process that ever held the write or a
+// greater stamp. For a majority, however, we count hosts, so that a host that has restarted counts once. Two majorities
+// share a host, so the two sides of a partition can never both confirm one.
+//
+// A wrong clock may give an earlier write the greater stamp. To confirm a wait, the writer and enough members must hold
+// a stamp that keeps the write, or that is later by the true time. Ages need no wall clock, so this rule applies however
+// many clocks are wrong.
 //
 // For any other goal, a voter is a copy only if it would show the write after a restart. Its vote is not enough.
 
@@ -14,39 +17,14 @@ struct ReceiptRule: Sendable {
   private struct Process: Sendable {
     let host: Int
     let isVoter: Bool
-    /// All writes that the process held, oldest first, each with the time at which the next one replaced it.
-    var held: [(write: TaggedStamp, until: Instant)]
+    /// All stamps that the process held, oldest first.
+    var held: [Stamp]
     /// The greatest stamp on its disk; nil if it had no disk.
     var stored: Stamp?
 
     func hasStored(_ stamp: Stamp) -> Bool {
       guard let stored else { return false }
       return stored >= stamp
-    }
-
-    mutating func hold(_ write: TaggedStamp, at time: Instant) {
-      guard held.last?.write != write else { return }
-      end(at: time)
-      held.append((write, .distantFuture))
-    }
-
-    mutating func end(at time: Instant) { held[held.count - 1].until = time }
-  }
-
-  private struct Wait: Sendable {
-    let write: TaggedStamp
-    let goal: CopyGoal
-    let start: Instant
-    let hasVoters: Bool
-
-    func isCopied(by process: Process, _ history: WriteHistory) -> Bool {
-      process.held.contains { held, until in
-        guard held.stamp >= write.stamp else { return false }
-        // Voters put all writes into one order.
-        if hasVoters { return true }
-        if until >= start, held.stamp.hasSameContent(as: write.stamp) { return true }
-        return history.mayBe(held, onTopOf: write)
-      }
     }
   }
 
@@ -55,12 +33,11 @@ struct ReceiptRule: Sendable {
   private var currentProcess: [Int: Int] = [:]
   /// The greatest stamp that each voter's disk has accepted. The voter may not know yet that it is committed.
   private var accepted: [Int: Stamp] = [:]
-  private var waits: [RequestID: Wait] = [:]
+  private var waits: [RequestID: (goal: CopyGoal, requestedAt: Instant)] = [:]
 
-  mutating func processStarted(_ host: Int, with write: TaggedStamp, stored: Stamp?, isVoter: Bool, at time: Instant) {
-    if let previous = currentProcess[host] { processes[previous].end(at: time) }
+  mutating func processStarted(_ host: Int, with stamp: Stamp, stored: Stamp?, isVoter: Bool) {
     currentProcess[host] = processes.count
-    processes.append(Process(host: host, isVoter: isVoter, held: [(write, .distantFuture)], stored: stored))
+    processes.append(Process(host: host, isVoter: isVoter, held: [stamp], stored: stored))
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
@@ -71,33 +48,72 @@ struct ReceiptRule: Sendable {
 
   mutating func markAccepted(_ stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
 
-  /// Checks a step's receipts. `hosts` is the true size of the cluster.
-  mutating func check(_ step: Step, _ history: WriteHistory, hosts: Int, _ findings: inout ViolationCollector) {
-    if let process = currentProcess[step.host] { processes[process].hold(step.shownWrite, at: step.time) }
-    if case .copiesWanted(let stamp, let goal, _, let request, _) = step.event {
-      let write = step.tags.tagged(stamp)
-      waits[request] = Wait(write: write, goal: goal, start: step.time, hasVoters: step.hasVoters)
+  /// Checks a step's receipts. `hosts` is the true size of the cluster, and `transit` belongs to the step's process.
+  mutating func check(
+    _ step: Step, _ history: WriteHistory, _ transit: TransitTimes, hosts: Int, _ findings: inout ViolationCollector
+  ) {
+    guard let writer = currentProcess[step.host] else { return }
+    if case .writeRequested(let write, let request) = step.event, let goal = write.copies {
+      waits[request] = (goal, step.time)
     }
-    for case .complete(let request, .copied(let receipt)) in step.effects {
-      // Nodes cannot tell colliding writes apart, so their receipts may then be wrong.
-      guard let wait = waits.removeValue(forKey: request), !history.hasHashCollision else { continue }
-      // The writer has its write, even if a rival came while the write waited for the disk, so that it was never shown.
-      let writer = currentProcess[step.host]
-      let holders = processes.indices.filter { $0 == writer || wait.isCopied(by: processes[$0], history) }
-        .map { processes[$0] }
+    for effect in step.effects {
+      switch effect {
+      case .publish(let stamp), .retract(let stamp): processes[writer].held.append(stamp)
+      case .complete(let request, let result):
+        guard let (goal, requestedAt) = waits.removeValue(forKey: request), case .copied(let receipt) = result else {
+          continue
+        }
+        checkCopies(in: receipt, for: goal, hosts: hosts, &findings)
+        checkOutcome(of: receipt, requestedAt: requestedAt, step, history, transit, &findings)
+      default: break
+      }
+    }
+  }
+
+  /// The processes that have held a stamp of this kind.
+  private func holders(where isCopy: (Stamp) -> Bool) -> [Process] {
+    // Search backwards, because the stamp is nearly always among the last.
+    processes.filter { $0.held.reversed().contains(where: isCopy) }
+  }
+
+  private func checkCopies(in receipt: Receipt, for goal: CopyGoal, hosts: Int, _ findings: inout ViolationCollector) {
+    let holders = holders { $0 >= receipt.stamp }
+    guard goal == .majority else {
       checkCounts(in: receipt, holders, &findings)
-      if receipt.outcome == .overwritten, step.hasVoters || history.certainlyKeeps(wait.write, in: step.latestWrite) {
-        findings.broken(.receiptsAreTrue, "says that \(receipt.stamp) is overwritten, but \(step.latest) keeps it")
-      }
-      let holdingHosts = Set(holders.map(\.host)).count
-      let wantedMajority = wait.goal == .majority
-      if !wantedMajority { checkVotersDisks(for: receipt, holders, &findings) }
-      let isMajority = 2 * holdingHosts > hosts
-      if wantedMajority, receipt.outcome == .copied, !isMajority {
-        findings.broken(
-          .majorityIsTrue, "confirms a majority for \(receipt.stamp), which \(holdingHosts) of \(hosts) held")
-      }
+      return checkVotersDisks(for: receipt, holders, &findings)
     }
+    // A voter's vote is a copy, even before the voter knows that the write is committed.
+    let voters = accepted.filter { $0.value >= receipt.stamp }.keys.filter { host in
+      !holders.contains { $0.host == host }
+    }
+    checkCounts(in: receipt, holders, votes: voters.count, &findings)
+    let holdingHosts = Set(holders.map(\.host)).count + voters.count
+    guard receipt.outcome == .copied, 2 * holdingHosts <= hosts else { return }
+    findings.broken(.majorityIsTrue, "confirms a majority for \(receipt.stamp), which \(holdingHosts) of \(hosts) held")
+  }
+
+  private func checkOutcome(
+    of receipt: Receipt, requestedAt: Instant, _ step: Step, _ history: WriteHistory, _ transit: TransitTimes,
+    _ findings: inout ViolationCollector
+  ) {
+    let write = receipt.stamp
+    guard let held = currentProcess[step.host].flatMap({ processes[$0].held.last }) else { return }
+    if receipt.outcome == .overwritten {
+      let isEarlier = held > write && history.mayLookEarlier(held, than: requestedAt, at: step.time)
+      if isEarlier, !held.keeps(write), !step.hasVoters { return }
+      return findings.broken(.receiptsAreTrue, "says that \(write) is overwritten, and holds \(held)")
+    }
+    // Voters put all writes into one order.
+    guard receipt.outcome == .copied, !step.hasVoters else { return }
+    func isCopy(_ stamp: Stamp) -> Bool {
+      if stamp.keeps(write) { return true }
+      return stamp > write && history.mayLookLater(stamp, than: requestedAt, transit: transit[stamp], at: step.time)
+    }
+    let lostCopies = holders { $0 >= write }.count - holders(where: isCopy).count
+    let hasTooFewCopies = lostCopies > 0 && holders(where: isCopy).count < receipt.needed
+    guard hasTooFewCopies || !isCopy(held) else { return }
+    findings.broken(
+      .waitsAreTrue, "confirms \(write) while it holds \(held), and \(lostCopies) held only earlier writes")
   }
 
   private func checkVotersDisks(for receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
@@ -109,11 +125,13 @@ struct ReceiptRule: Sendable {
         + "\(holders.count) held it, but \(unsyncedVoters) of them are voters whose disks lack it")
   }
 
-  private func checkCounts(in receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {
+  private func checkCounts(
+    in receipt: Receipt, _ holders: [Process], votes: Int = 0, _ findings: inout ViolationCollector
+  ) {
     let storedByHolders = holders.count { $0.hasStored(receipt.stamp) }
     let storedByVoters = accepted.values.count { $0 >= receipt.stamp }
     let stored = max(storedByHolders, storedByVoters)
-    guard receipt.copies > holders.count || receipt.onDisk > stored else { return }
+    guard receipt.copies > holders.count + votes || receipt.onDisk > stored else { return }
     findings.broken(
       .receiptsAreTrue,
       "tells of \(receipt.copies) copies of \(receipt.stamp), \(receipt.onDisk) on disks: "

@@ -1,86 +1,108 @@
-// Checks that each request gets one true result, and a notify gets it at once.
+// Checks that each request gets one true result, and a notify gets it at once. Records the writes that a process makes.
 
 internal import UnumCore
 
 /// The rules of the results of one process.
 struct ResultRules {
-  /// The requests without a result yet. `change` is nil for a notify, a wait for copies, or a consensus operation.
-  private var outstanding: [(request: RequestID, change: Write.Change?)] = []
+  private struct Request {
+    let id: RequestID
+    /// Nil for a notify or a read, with voters, and once the write is accepted.
+    var change: Write.Change?
+    /// The stamp that the node would have written on top of when the request came.
+    var base: Stamp
+    /// The write's stamp, if the node made it at once.
+    var made: Stamp?
+    /// The value in which the write's timer must end, if the client left that to the node and we can tell.
+    var then: Int64?
+  }
+
+  /// The requests without a result yet.
+  private var outstanding: [Request] = []
 
   var hasPendingRequest: Bool { !outstanding.isEmpty }
 
-  /// Checks a step's results. `publishedBefore` is the stamp that was published before the step.
-  mutating func check(
-    _ step: Step, publishedBefore: Stamp, _ history: inout WriteHistory, _ findings: inout ViolationCollector
-  ) {
-    trackRequest(in: step.event, publishedBefore: publishedBefore, &history)
-    var baseStamp = publishedBefore
+  mutating func check(_ step: Step, _ history: inout WriteHistory, _ findings: inout ViolationCollector) {
+    trackRequest(in: step)
+    // A write counts as soon as it is made. After a crash, the next process may start with a write that had no result.
+    if step.latest != step.previousLatest, isRequested(step.latest, in: step) {
+      history.recordWrite(step.latest, at: step.time)
+    }
     for effect in step.effects {
-      // A node may give up its stamp and take a write in one step.
-      if case .retract(let stamp) = effect { baseStamp = stamp }
-      if case .store(let stamp, _, _) = effect { recordStore(of: stamp, in: step, &history) }
-      guard case .complete(let request, let result) = effect else { continue }
-      guard let index = outstanding.firstIndex(where: { $0.request == request }) else {
-        findings.broken(.completedOnce, "an answer to \(request) that nobody waits for")
-        continue
+      if let (request, stamp) = step.ownWrite(acceptedBy: effect) {
+        history.allow(stamp, at: step.time)
+        checkAccepted(stamp, of: request, &findings)
       }
-      let change = outstanding.remove(at: index).change
-      if case .timerRunning(let stamp) = result { checkRefusal(of: change, byTimerOf: stamp, step, &findings) }
-      guard case .done(let stamp, _) = result else { continue }
-      guard let change else {
-        // The request was not a write. If it was a notify, nodes may hold its stamp from now on.
-        if case .notified(let notified, _, _, request) = step.event { history.allow(notified) }
-        continue
-      }
-      guard !step.hasVoters else { continue }
-      history.allow(stamp)
-      // With a disk the result comes later than the write, and others may have written more meanwhile.
-      let hasValidGeneration = stamp.generation > baseStamp.generation || step.event == .stored
-      if !change.canMake(stamp) || !hasValidGeneration {
-        findings.broken(.resultsAreTrue, "\(change.description) was accepted as \(stamp)")
+      switch effect {
+      case .store(let stamp, _) where isRequested(stamp, in: step): history.allow(stamp, at: step.time)
+      case .retract(let stamp): rebaseAll(on: stamp)
+      case .complete(let request, let result): checkResult(result, of: request, step, &history, &findings)
+      default: break
       }
     }
-    if case .notified(_, _, _, let request) = step.event, outstanding.contains(where: { $0.request == request }) {
+    if case .notified(_, _, let request) = step.event, outstanding.contains(where: { $0.id == request }) {
       findings.broken(.completedOnce, "a notify was not answered at once")
     }
   }
 
-  /// Allows a requested write as soon as it is being stored. After a crash, the next process may start with that write,
-  /// although its client never got a result.
-  private func recordStore(of stamp: Stamp, in step: Step, _ history: inout WriteHistory) {
-    let wasRequested = outstanding.contains { $0.change?.canMake(stamp) == true }
-    guard wasRequested else { return }
-    if !step.endsTimer(in: stamp) { history.allow(stamp) }
-  }
-
-  /// Checks that a timer is running, and that the request is of a kind that a timer may block.
-  private func checkRefusal(
-    of change: Write.Change?, byTimerOf stamp: Stamp, _ step: Step, _ findings: inout ViolationCollector
-  ) {
-    let mayBeRefused: Bool
-    if let change {
-      mayBeRefused = !change.replacesWholeValue
-    } else {
-      // `VotingRules` checks the operations of a cluster with voters.
-      mayBeRefused = step.hasVoters
-    }
-    if mayBeRefused, stamp.timer != nil { return }
-    findings.broken(.resultsAreTrue, "a request was refused because of the timer of \(stamp)")
-  }
-
-  private mutating func trackRequest(in event: Event, publishedBefore: Stamp, _ history: inout WriteHistory) {
-    switch event {
-    case .writeRequested(let change, let request, _):
-      outstanding.append((request, change))
-      // From now on nodes may hold the requested stamp, even if the request fails.
-      if let stamp = change.expectedStamp(onTopOf: publishedBefore) { history.allow(stamp) }
-    case .notified(_, _, _, let request): outstanding.append((request, nil))
-    case .copiesWanted(_, _, _, let request, _), .operationRequested(_, let request, _):
-      outstanding.append((request, nil))
+  private mutating func trackRequest(in step: Step) {
+    switch step.event {
+    case .writeRequested(let write, let id) where !step.hasVoters:
+      let base = step.previousLatest
+      var request = Request(id: id, change: write.change, base: base)
+      if step.latest > base, step.latest != base.end, write.change.canMake(step.latest) { request.made = step.latest }
+      // By default a timer returns to the base's value, or to the value that a timed base would have ended in.
+      if case .setTimed(_, _, then: nil) = write.change, request.made != nil, !hasPendingRequest {
+        request.then = (base.end ?? base).value
+      }
+      outstanding.append(request)
+    case .writeRequested(_, let id), .readRequested(let id, _), .notified(_, _, let id):
+      outstanding.append(Request(id: id, base: step.previousLatest))
     case .drainRequested, .leaveRequested, .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered,
       .connectionEnded, .dialCompleted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed,
       .moved:
       break
+    }
+  }
+
+  /// Whether a stamp that appears in this step is a pending write, and neither another node's stamp nor a timer's end.
+  private func isRequested(_ stamp: Stamp, in step: Step) -> Bool {
+    guard outstanding.contains(where: { $0.change?.canMake(stamp) == true }) else { return false }
+    // A node goes back to the stamp that it shows if its disk refuses a write.
+    return stamp > step.previouslyShown && stamp != step.receivedStamp && !step.endsTimer(in: stamp)
+  }
+
+  private mutating func rebaseAll(on stamp: Stamp) {
+    for index in outstanding.indices {
+      outstanding[index].base = stamp
+      outstanding[index].then = nil
+    }
+  }
+
+  private mutating func checkAccepted(_ stamp: Stamp, of id: RequestID, _ findings: inout ViolationCollector) {
+    guard let index = outstanding.firstIndex(where: { $0.id == id }) else { return }
+    let request = outstanding[index]
+    guard let change = outstanding[index].change.take() else { return }
+    let hasRightEnd = request.then == nil || request.then == stamp.timer?.then
+    // A timed base reserves a generation for its end, which must not replace the write.
+    let isOnTop = stamp.generation > request.base.lastGeneration
+    if change.canMake(stamp), hasRightEnd, isOnTop, stamp == request.made ?? stamp { return }
+    findings.broken(.resultsAreTrue, "\(change.description) on top of \(request.base) was accepted as \(stamp)")
+  }
+
+  private mutating func checkResult(
+    _ result: RequestResult, of id: RequestID, _ step: Step, _ history: inout WriteHistory,
+    _ findings: inout ViolationCollector
+  ) {
+    guard let index = outstanding.firstIndex(where: { $0.id == id }) else {
+      return findings.broken(.completedOnce, "an answer to \(id) that nobody waits for")
+    }
+    outstanding.remove(at: index)
+    switch (result, step.event) {
+    case (.done, .notified(let stamp, _, id)): history.allow(stamp, at: step.time)
+    // A timer blocks only additions and bits, which need voters. `VotingRules` checks those.
+    case (.timerRunning(let stamp), _) where !step.hasVoters || stamp.timer == nil:
+      findings.broken(.resultsAreTrue, "a request was refused because of the timer of \(stamp)")
+    default: break
     }
   }
 }

@@ -1,6 +1,6 @@
 // Checks that no node writes on top of an outdated stamp. If a reachable member has held a stamp for longer than
-// `spreadingTime`, the writing node must know that stamp. The sides of a partition are exempt: they write concurrently,
-// and report the loss later.
+// `spreadingTime`, the writing node must know that stamp. A write takes its default `then` from that stamp, and counts
+// on from it if the clock is behind. The sides of a partition are exempt.
 //
 // The protocol promises no deadline for spreading, so the rule applies only in two cases where delivery is certain.
 //
@@ -102,26 +102,18 @@ struct WriteBaseRule {
 
   /// The generation that this step's first write was made on top of; nil if the step has no write.
   private func baseGeneration(of step: Step) -> UInt64? {
-    // If there is a disk, the node makes the write now, and shows and confirms it later.
-    if case .writeRequested = step.event {
-      let waitsForDisk = step.latest > step.shownStamp
-      let isNewWrite = step.latest != processes[step.host].latest
-      if waitsForDisk, isNewWrite { return step.latest.generation - 1 }
-    }
-    // Results at `.stored` belong to writes that we checked when they were requested.
-    guard step.confirmsOwnWrites, step.event != .stored else { return nil }
-    // Take the written stamp from the `.publish` before the result, because a faulty result might name another.
+    // Writes that are accepted at `.stored` were checked when they were requested.
+    guard !step.hasVoters, step.event != .stored else { return nil }
+    var base = step.previousLatest
     var lastPublished: Stamp?
     for effect in step.effects {
-      switch effect {
-      case .publish(let stamp): lastPublished = stamp
-      case .complete(_, .done):
-        guard let lastPublished else { return nil }
-        return lastPublished.generation - 1
-      default: break
-      }
+      // A write is published just before it is accepted, so its base is the stamp before that.
+      if step.ownWrite(acceptedBy: effect) != nil { return base.lastGeneration }
+      if case .publish(let stamp) = effect { base = max(base, exchange(&lastPublished, with: stamp) ?? base) }
     }
-    return nil
+    // If there is a disk, the node makes the write now, and shows and accepts it later.
+    guard case .writeRequested = step.event, step.latest > max(step.shownStamp, base) else { return nil }
+    return base.lastGeneration
   }
 
   /// How long a stamp takes to reach all members within reach: ten hops, each with the delay of a quiet network and

@@ -34,7 +34,7 @@ package struct ClientHistory: Sendable {
     /// The stamp in its result.
     package var stamp: Stamp? {
       switch outcome {
-      case .done(let stamp, _), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): stamp
+      case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp), .timerRunning(let stamp): stamp
       default: nil
       }
     }

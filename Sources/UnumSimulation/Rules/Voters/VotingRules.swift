@@ -93,17 +93,18 @@ struct VotingRules {
     checkTime(step, &findings)
     if let disk, !ledger.hasSeated(disk) { checkReadinessWithoutSeat(step, &findings) }
     switch step.event {
-    case .writeRequested(let change, let request, _):
-      recordRequest(ConsensusOperation(change), request, within: nil, shown, step)
-    case .operationRequested(let operation, let request, let timeout):
-      recordRequest(operation, request, within: timeout, shown, step)
+    case .writeRequested(let write, let request):
+      recordRequest(
+        ConsensusOperation(write.change, if: write.condition), request, within: write.timeLimit, shown, step)
+    case .readRequested(let request, let timeout):
+      recordRequest(ConsensusOperation(.read), request, within: timeout, shown, step)
     case .stored: stopAwaitingSync(step.host)
     default: break
     }
     addCommitsToHistory(through: step.shownStamp)
     for effect in step.effects {
       switch effect {
-      case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
+      case .publish(let stamp), .retract(let stamp), .notify(_, let stamp): checkShown(stamp, &findings)
       case .send(let bytes, _):
         // `Stamp.minimum` is a placeholder for a timed stamp that does not fit into the datagram.
         if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.shownStamp, stamp != .minimum {
@@ -112,6 +113,10 @@ struct VotingRules {
       case .storeVotes(let votes, _, _):
         let storesPromise = votes.promised > votes.accepted
         if storesPromise { checkBallots(in: step, &findings) }
+      // A write that waits for copies is agreed when its wait begins, or when it gets a receipt without waiting.
+      case .accepted(let request, let stamp): recordResult(request, with: .done(stamp), step, &findings)
+      case .complete(let request, .copied(let receipt)):
+        recordResult(request, with: .done(receipt.stamp), step, &findings)
       case .complete(let request, let result): recordResult(request, with: result, step, &findings)
       default: break
       }
@@ -203,7 +208,7 @@ struct VotingRules {
       history.entries[entry].outcome = result
     // These results also promise that the operation was not applied. The history ignores the reason, so any will do.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
-    case .aboveCeiling, .copied, .notStored, .notAgreed:
+    case .aboveCeiling, .copied, .notStored, .notAgreed, .noVoters, .noSize:
       findings.broken(.resultsAreTrue, "an operation is answered with \(result)")
     }
     guard let stamp = history.entries[entry].stamp else { return }
