@@ -25,26 +25,28 @@ struct AgentState {
     }
   }
 
-  /// The kind of request that a client waits for, which determines how the core's result is interpreted.
-  enum Request: Equatable {
-    /// A write in a cluster without voters, or the merge of a notify's stamp.
-    case write
-    /// A write on which the voters must agree.
-    case agreedWrite
+  enum Request {
+    /// The log and the history show an accepted write as made here, by this writer.
+    case write(Write, by: History.Source)
     /// A linearizable read.
     case read
-    /// A wait until enough members hold this stamp.
-    case copies(of: Stamp)
+    case notify
   }
 
   /// A client that waits for the result of its request.
   struct Client: Sendable {
     let request: Request
-    /// The writer, if the request is a write. The log and the history then show an accepted stamp as written here.
-    var writer: History.Source?
-    /// The write, in a cluster without voters.
-    var write: Write?
+    /// Ends a wait for copies early.
+    let cancellation: RequestCancellation?
     let completion: WriteCompletion
+    /// The stamp of its write, once that is recorded and waits for copies.
+    var accepted: Stamp?
+
+    init(_ request: Request, cancellation: RequestCancellation? = nil, completion: @escaping WriteCompletion) {
+      self.request = request
+      self.cancellation = cancellation
+      self.completion = completion
+    }
   }
 
   /// The state that clients see. It changes under the node's lock, so that they see changes in order.

@@ -26,8 +26,8 @@ public struct NodeConfiguration: Sendable {
   public var httpPort: UInt16?
   /// The value until somebody writes; give all nodes the same. A node never takes it from another node or its disk.
   public var initialValue = Stamp.initial.value
-  /// The generation of ``initialValue``, 10^15 at most. Only a cluster with ``voters`` may have one above 0. With
-  /// voters, the initial value and generation belong to the cluster's identity, as its name does.
+  /// The generation of ``initialValue``, 2.5 × 10^15 at most. Only a cluster with ``voters`` may have one above 0.
+  /// With voters, the initial value and generation belong to the cluster's identity, as its name does.
   public var initialGeneration: UInt64 = 0
   /// The timer of ``initialValue``, for voters that take over a timed write from an earlier cluster. The timer runs for
   /// its whole duration, counted from the voters' first start. It needs an ``initialGeneration`` above 0, and is part

@@ -26,11 +26,11 @@ struct ClientOptions: ParsableArguments {
     throw ConfigurationError(given: "--etag", problem: "cannot be used with --json", remedy: "give only one of them")
   }
 
-  /// The line to print: the value, or with `--json` the node's whole response, its state, and any failure.
+  /// The line to print: the value, or with `--json` the node's whole response, and its state.
   func line(
-    valueOf stamp: Stamp, orJSONOf response: some Encodable, state: Readiness? = nil, failure: CommandError? = nil
+    valueOf stamp: Stamp, orJSONOf response: some Encodable, state: Readiness? = nil
   ) -> String {
     guard json else { return "\(stamp.value)" }
-    return JSON.text(merging: response, state.map { ["state": $0] }, failure)
+    return JSON.text(merging: response, state.map { ["state": $0] })
   }
 }

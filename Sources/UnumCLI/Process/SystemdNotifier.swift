@@ -78,8 +78,7 @@ extension SystemdNotifier {
   private static func status(of server: UnumServer) -> String {
     guard server.node.readiness != .leaving, let status = server.node.localStatus else { return "STATUS=" }
     let count = status.count ?? ValueCount(of: status.members, size: status.size)
-    var summary = "No value yet"
-    if let stamp = status.stamp { summary = "Value \(stamp.value), generation \(stamp.generation)" }
+    var summary = status.stamp == nil ? "No value yet" : StatusText.value(status)
     let activeCount = status.members.count(where: \.isActive)
     summary += "; \(activeCount) of \(count.all) members active"
     let missing = MissingNodes(names: count.gone + count.dead, size: status.size, activeCount: activeCount)

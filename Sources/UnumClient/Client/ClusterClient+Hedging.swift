@@ -40,7 +40,7 @@ extension ClusterClient {
       var event = HedgeEvent<Value>.tick
       while true {
         try Task.checkCancellation()
-        let nodes = table.withLockedValue { $0.ordered(resolver.nodes, for: .slowRead, at: .now) }
+        let nodes = table.withLockedValue { $0.ordered(resolver.nodes, at: .now) }
         switch event {
         case .succeeded(let node, let value):
           table.withLockedValue { $0.prefer(node) }

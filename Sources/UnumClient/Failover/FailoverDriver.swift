@@ -93,7 +93,7 @@ private final class Call<Value: Sendable> {
       case .send(let node): await send(to: node)
       case .wait(let deadline): await wait(until: deadline)
       case .giveUp(let failures):
-        return .failure(StoreError(afterAll: await failures.diagnosed(), isWrite: failover.kind.isWrite))
+        return .failure(StoreError(afterAll: await failures.diagnosed(), isWrite: failover.kind == .write))
       }
     }
   }
@@ -103,7 +103,7 @@ private final class Call<Value: Sendable> {
     let expectsMore = driver.resolver.expectsLookupResult
     let nodes = driver.resolver.nodes
     let step = driver.table.withLockedValue { table in
-      failover.update(table.ordered(nodes, for: failover.kind, at: startedAt), expectsMore: expectsMore)
+      failover.update(table.ordered(nodes, at: startedAt), expectsMore: expectsMore)
       return failover.nextStep(at: .now, with: &table)
     }
     request.cluster = failover.cluster

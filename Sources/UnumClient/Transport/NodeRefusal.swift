@@ -49,10 +49,9 @@ public struct NodeRefusal: Hashable, Sendable {
   }
 }
 
-/// The fields in which a response or an error says that a value was written, but not as asked.
-struct ShortfallReport: Decodable {
+/// The field in which an error says that a value was written, but not as asked.
+private struct ShortfallReport: Decodable {
   private let shortfalls: [String]?
-  let warning: String?
 
   /// The shortfalls that this release knows.
   var knownShortfalls: [Shortfall] { shortfalls?.compactMap(Shortfall.init(rawValue:)) ?? [] }

@@ -1,5 +1,5 @@
 // Time, which the core gets as an argument with each event. The monotonic clock schedules everything. The wall clock
-// may jump, but means something to other machines: it bounds generations and gives a process its first incarnation.
+// may jump, but means something to other machines: it orders writes, and gives a process its first incarnation.
 
 /// A point on the monotonic clock of one process. Its zero means nothing; only differences mean something.
 package struct Instant: Comparable, Hashable, Sendable {

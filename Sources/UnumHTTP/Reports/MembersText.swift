@@ -32,14 +32,16 @@ enum MembersText {
 
   private static func table(of members: [Member], in status: ClusterStatus) -> String {
     let showsKeys = status.members.contains { $0.encryptionKey != nil }
-    let showsRoles = !status.voters.isEmpty
-    var header = ["NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", "GENERATION", "VALUE", "RTT", "COPY"]
+    let hasVoters = !status.voters.isEmpty
+    var header = [
+      "NAME", "ADDRESS", "HTTP", "STATUS", "VERSION", hasVoters ? "GENERATION" : "WRITTEN", "VALUE", "RTT", "COPY",
+    ]
     if showsKeys { header.append("KEY") }
-    if showsRoles { header.append("ROLE") }
+    if hasVoters { header.append("ROLE") }
     let rows = members.map { member in
-      var cells = row(member)
+      var cells = row(member, hasVoters: hasVoters)
       if showsKeys { cells.append(member.encryptionKey?.description) }
-      if showsRoles { cells.append(member.role?.rawValue) }
+      if hasVoters { cells.append(member.role?.rawValue) }
       return cells.map { $0 ?? "-" }
     }
     return Table.aligned([header] + rows)
@@ -57,7 +59,7 @@ enum MembersText {
   }
 
   /// The cells of a member's row, nil where empty. A name with spaces is quoted, so nobody can forge a column.
-  private static func row(_ member: Member) -> [String?] {
+  private static func row(_ member: Member, hasVoters: Bool) -> [String?] {
     let httpPort = member.httpPort.map { "\($0)" }
     let copy = member.isSelf ? "this node" : member.convergence?.rawValue
     return [
@@ -66,7 +68,7 @@ enum MembersText {
       httpPort,
       member.status.rawValue,
       member.version ?? "unknown",
-      member.stamp?.generation.description,
+      member.stamp?.generationCell(hasVoters: hasVoters),
       member.stamp?.value.description,
       member.roundTrip.map { "\($0.inMilliseconds) ms" },
       copy,

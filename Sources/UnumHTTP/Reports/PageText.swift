@@ -14,17 +14,20 @@ enum PageText {
   static func page(_ status: ClusterStatus, _ lines: [LogLine]) -> RouteResponse {
     let localName = status.members.first(where: \.isSelf)?.name ?? ""
     let troubledFirst = status.members.filter(isInTrouble) + status.members.filter { !isInTrouble($0) }
+    let hasVoters = !status.voters.isEmpty
+    let clause = status.stamp?.generationClause(hasVoters: hasVoters) ?? "generation ?"
     return page([
       "cluster": escaped(UntrustedText.visible(status.cluster)),
       "name": escaped(UntrustedText.visible(localName)),
       "problems": escaped(StatusText.lines(status.problems.map(\.description))),
       "value": status.stamp?.value.description ?? "?",
-      "generation": status.stamp?.generation.description ?? "?",
+      "written": clause.prefix(1).uppercased() + clause.dropFirst(),
+      "generationHeading": hasVoters ? "Generation" : "Written",
       "countdown": StatusText.lines([StatusText.timer(status.stamp, status.timeLeft)]),
       "copies": escaped(StatusText.lines([StatusText.value(status)] + status.notes)),
       "voters": escaped(StatusText.lines([StatusText.voters(status)])),
       "alarms": status.alarms.map(alarmItem).joined(),
-      "members": troubledFirst.map(row).joined(),
+      "members": troubledFirst.map { row($0, hasVoters: hasVoters) }.joined(),
       "lines": lines.reversed().map(logItem).joined(),
     ])
   }
@@ -32,7 +35,7 @@ enum PageText {
   /// The page for a client that is not allowed to read yet. Its script asks for a token.
   static var lockedPage: RouteResponse {
     page([
-      "cluster": "Unum", "value": "?", "generation": "?",
+      "cluster": "Unum", "value": "?", "written": "Generation ?", "generationHeading": "Written",
       "copies": "This node shows what it knows only to clients with a token.",
     ])
   }
@@ -53,7 +56,7 @@ enum PageText {
     let lines = Route.allCases.flatMap { exampleLines(of: $0.specification, hasVoters: hasVoters) }
     let value =
       if let stamp {
-        ": \(stamp.value) now, in generation \(stamp.generation)"
+        ": \(stamp.value) now, \(stamp.generationClause(hasVoters: hasVoters))"
       } else {
         ". It does not know the value yet"
       }
@@ -107,7 +110,7 @@ enum PageText {
     member.status == .suspect || member.status == .dead || member.convergence == .behind
   }
 
-  private static func row(_ member: Member) -> String {
+  private static func row(_ member: Member, hasVoters: Bool) -> String {
     var name = UntrustedText.visible(member.name)
     if let role = member.role { name += " (\(role.rawValue))" }
     let copy = member.isSelf ? "this node" : member.convergence?.rawValue
@@ -118,7 +121,7 @@ enum PageText {
       cell(member.status.rawValue, cssClass: member.status.rawValue),
       cell(member.version ?? "unknown", cssClass: "more"),
       cell(member.stamp?.value.description),
-      cell(member.stamp?.generation.description, cssClass: "more"),
+      cell(member.stamp?.generationCell(hasVoters: hasVoters), cssClass: "more"),
       cell(member.roundTrip.map { "\($0.inMilliseconds) ms" }, cssClass: "more"),
       cell(copy),
     ]

@@ -62,11 +62,11 @@ package enum StatusText {
   }
 
   /// The reporting node's value. A view that has not asked the members shows no count, which would be too low.
-  static func value(_ status: ClusterStatus) -> String {
+  package static func value(_ status: ClusterStatus) -> String {
     guard let stamp = status.stamp else {
       return "\(names(of: status.members.filter(\.isSelf))) does not know the value yet"
     }
-    return "Value \(stamp.value), generation \(stamp.generation)"
+    return "Value \(stamp.value), \(stamp.generationClause(hasVoters: !status.voters.isEmpty))"
   }
 
   private static func valueAndCount(_ status: ClusterStatus) -> String {

@@ -68,7 +68,7 @@ extension RouteError {
     return redacted
   }
 
-  static func causeWithoutDetails(_ shortfalls: [Shortfall]) -> String {
+  private static func causeWithoutDetails(_ shortfalls: [Shortfall]) -> String {
     let cause = "the details need a token for reading"
     if shortfalls.isEmpty { return cause }
     return "the write has shortfalls (\(shortfalls.map(\.rawValue).joined(separator: ", "))), and \(cause)"

@@ -35,7 +35,7 @@
 public struct Receipt: Equatable, Sendable {
   /// The stamp of the write.
   public var stamp: Stamp
-  /// How many members are known to hold the write, or a later write that was made on top of it. A member with a disk
+  /// How many members are known to hold the write, or a later one. A member with a disk
   /// counts only once it has stored the write, except for a voter in a wait for ``CopyGoal/majority``.
   public var copies: Int
   /// How many of those copies are on a disk.
@@ -50,7 +50,7 @@ public struct Receipt: Equatable, Sendable {
   public var waited: Duration
   /// The cluster's size, or the number of active members if that is greater or no size is stated.
   public var members: Int
-  /// Whether a concurrent write has replaced this one; nil if the node cannot tell.
+  /// Whether an earlier write has replaced this one; nil if the node cannot tell.
   package var isSuperseded: Bool?
   /// The members in `behind` that report a failed disk. It serves the node's message, and is not encoded.
   package var unableToStore: [String] = []
@@ -61,9 +61,9 @@ public struct Receipt: Equatable, Sendable {
     case copied
     /// Too few members held the write in time.
     case tooFewCopies
-    /// A concurrent write replaced the write.
+    /// An earlier write replaced the write.
     case overwritten
-    /// A greater stamp replaced the write, and may or may not have been written on top of it.
+    /// A greater stamp replaced the write, and no member knows whether it is earlier or later.
     case unknown
   }
 
@@ -75,7 +75,7 @@ public struct Receipt: Equatable, Sendable {
   }
 
   /// Makes a receipt from its parts.
-  /// - Parameter isSuperseded: whether a concurrent write has replaced this one; nil if that is unknown.
+  /// - Parameter isSuperseded: whether an earlier write has replaced this one; nil if that is unknown.
   public init(
     stamp: Stamp, copies: Int, onDisk: Int, needed: Int, members: Int, behind: [String], waited: Duration,
     isSuperseded: Bool? = false

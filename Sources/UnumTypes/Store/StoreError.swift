@@ -47,7 +47,7 @@ public struct StoreError: Error, CustomStringConvertible {
 
     /// The value was written and is still being replicated, but too few members confirmed it in time.
     case tooFewCopies = "too_few_copies"
-    /// The value was written, and a concurrent write has replaced it.
+    /// The value was written, and an earlier write has replaced it.
     case overwritten
     /// The outcome of the write is unknown. It may take effect later, even if a read does not show it now. Retry only
     /// a conditional write, with the same condition. Any other retry could undo another client's write, or add twice.
@@ -83,7 +83,7 @@ public struct StoreError: Error, CustomStringConvertible {
   public var current: Stamp?
   /// What is known about the copies of a write that waited for them.
   public var receipt: Receipt?
-  /// How a write that was made differs from what was asked. Several shortfalls can apply at once.
+  /// How a write that was made differs from what was asked.
   public var shortfalls: [Shortfall]
   /// The underlying errors, such as a client's error for each of its addresses.
   public var causes: [any Error]

@@ -37,8 +37,9 @@ struct HistoryCommand: AsyncParsableCommand {
       if json {
         try Terminal.printResult(JSON.text(merging: ["entries": entries], failure))
       } else {
+        let table = HistoryEntry.table(entries, hasVoters: members.contains { $0.role != nil })
         // The table ends with a newline of its own.
-        try Terminal.printResult(String(HistoryEntry.table(entries).dropLast()))
+        try Terminal.printResult(String(table.dropLast()))
       }
       if let failure { throw failure.exitCode }
     }

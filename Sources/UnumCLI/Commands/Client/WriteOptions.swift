@@ -43,32 +43,31 @@ struct WriteOptions: ParsableArguments {
     try await ClientSetup(target).runCommand { client in
       let (result, state) = try await send(write, with: client)
       warn(about: result, of: write)
-      let failure = result.shortfalls.first.map { shortfall in
-        CommandError(exitCode: .notAsAsked, reason: shortfall.rawValue, detail: result.warning ?? "")
-      }
-      let line = options.line(valueOf: result.stamp, orJSONOf: result, state: state, failure: failure)
+      let line = options.line(valueOf: result.stamp, orJSONOf: result, state: state)
       try printResult(etag ? result.stamp.text : line, of: write)
-      if let failure { throw failure.exitCode }
     }
   }
 
-  /// Sends the write, and checks its timer. A write has a timer also if too few nodes confirm it.
+  /// Sends the write, and says what follows its timer. A write has a timer also if too few nodes confirm it.
   private func send(_ write: Write, with client: ClusterClient) async throws(StoreError) -> (WriteResult, Readiness) {
     do {
       let (result, state) = try await client.writeReportingState(write)
-      warnIfTimerChangesNothing(in: result.stamp, of: write)
+      nameNextValue(of: result.stamp, after: write)
       return (result, state)
     } catch {
       if error.code == .tooFewCopies, let receipt = error.receipt {
-        warnIfTimerChangesNothing(in: receipt.stamp, of: write)
+        nameNextValue(of: receipt.stamp, after: write)
       }
       throw error
     }
   }
 
-  /// Without `--then`, the previous value follows, and that may be the written one.
-  private func warnIfTimerChangesNothing(in stamp: Stamp, of write: Write) {
-    guard case .setTimed(_, _, then: nil) = write.change, stamp.timer?.then == stamp.value else { return }
+  /// Without `--then`, the node's previous value follows. That may be out of date, or be the written one.
+  private func nameNextValue(of stamp: Stamp, after write: Write) {
+    guard case .setTimed(_, _, then: nil) = write.change, let timer = stamp.timer else { return }
+    guard timer.then == stamp.value else {
+      return Terminal.printError("note: after \(timer.duration.formatted) the value returns to \(timer.then)")
+    }
     Terminal.printError(
       "warning: the same value, \(stamp.value), follows when the timer ends. For another one, write again with --then")
   }
@@ -99,7 +98,6 @@ struct WriteOptions: ParsableArguments {
   }
 
   private func warn(about result: WriteResult, of write: Write) {
-    if let warning = result.warning { Terminal.printError("warning: \(warning)") }
     if write.copies == .all, let dead = result.receipt?.behind, !dead.isEmpty {
       Terminal.printError("warning: dead members may lack the write: \(UntrustedText.list(dead)); see unum status")
     }
@@ -110,7 +108,7 @@ struct WriteOptions: ParsableArguments {
       try Terminal.printResult(line)
     } catch {
       guard write.needsVoters else { throw error }
-      // Scripts retry an add or a conditional write after status 1, so one that was applied must never exit with 1.
+      // Scripts retry a write that needs voters after status 1, so one that was applied must never exit with 1.
       Terminal.printError("\(error)")
       throw ExitCode.unknownOutcome
     }

@@ -18,6 +18,9 @@ struct Context: Sendable {
   /// The monotonic time including stalls, for the timer of a timed write, which keeps running during a stall.
   var uptime: Instant { time + stalled }
 
+  /// Whether the wall clock can be right. Many machines start in 1970.
+  var isClockSet: Bool { now.wall >= settings.released }
+
   var localAddress: Address { identity.address }
 
   /// How many other members are active. While this node leaves, the result is one too low, because `activeCount` no

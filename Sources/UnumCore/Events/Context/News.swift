@@ -34,6 +34,8 @@ enum News: Sendable {
   case stampRepeated
   /// We have accepted a forced write, so we know the value.
   case writeForced
+  /// A client needs the voters to decide this operation.
+  case operationRequested(ConsensusOperation, RequestID, within: Duration?)
   /// The voters have committed this stamp; `isOurs` if we proposed the round.
   case agreed(Stamp, isOurs: Bool)
   /// The result of a client's operation. It is news, not an effect, so that the stamp is published before the client

@@ -261,8 +261,8 @@ package struct Settings: Equatable, Sendable {
   /// The minimum time between reports that are caused by changes.
   package var reportSpacing: Duration = .seconds(1)
 
-  /// The release date in microseconds since 1970 (2026-11-21): the earliest time that a correct clock can show.
-  package var released: UInt64 = 1_795_219_200_000_000
+  /// The earliest time that a correct clock can show, in microseconds since 1970.
+  package var released = Stamp.earliestTime
 
   package init() {}
 }

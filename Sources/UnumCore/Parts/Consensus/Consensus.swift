@@ -106,9 +106,9 @@ struct Consensus: Equatable, Sendable {
     switch state.unreadyReason {
     case nil, .starting, .withoutSeat: break
     // A leaving node refuses too, because the other members no longer talk to it.
-    case let reason?: return outbox.emit(.complete(request, .notReady(reason)))
+    case let reason?: return outbox.tell(.decided(request, .notReady(reason)))
     }
-    guard hasRoom(context) else { return outbox.emit(.complete(request, .overloaded)) }
+    guard hasRoom(context) else { return outbox.tell(.decided(request, .overloaded)) }
     let requestedTimeout = timeout ?? context.settings.consensusTimeout
     let deadline = context.time + min(requestedTimeout, Settings.maximumConsensusTimeout)
     add(OperationGroup(owner: .client(request), operations: [operation], deadline: deadline), context)

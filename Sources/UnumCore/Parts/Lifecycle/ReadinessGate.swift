@@ -1,5 +1,5 @@
 // Decides when a starting node may serve the value. A node that did so right after a restart would serve its initial
-// value of 42, accept writes at generation 1 and lose every one of them. So it waits.
+// value of 42, and take writes by a clock that it has compared with no other. So it waits.
 //
 // The wait ends when an *authoritative* member, one that has finished its own wait, sends us the value. Otherwise it
 // times out three seconds after the seeds' first look-up, or after 1.5 s if there are no seeds. Two kinds of node wait
@@ -10,7 +10,7 @@
 //   version, a mistyped name or a dead name server could replace every node with one that holds 42.
 // - A node that started with a value, in a cluster with a size, waits for a majority, which may hold a later value. It
 //   gives up after a minute, but not while an incompatible seed responds. Without this wait, nodes that all restart
-//   would each go on from their own disk, and reuse generations.
+//   would each serve the value on their own disk, however old.
 //
 // A forced write that needs nothing from the old value does not wait for a majority, and ends the wait once accepted.
 //
