@@ -27,11 +27,12 @@ struct TidyTests {
     let forbidden = [
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
-    // These are plain numbers whose names contain a forbidden word.
-    let exceptions = ["effectiveClock", "latestClock"]
+    // These names contain a forbidden word, but only stand for readings that the core is given.
+    let exceptions = ["effectiveClock", "latestClock", "ClusterClock", "ClockFault", "isClockSet"]
     Self.expectNoLine(in: "Sources/UnumCore", problem: "not pure") { code in
       guard forbidden.contains(where: code.contains) else { return false }
-      return !exceptions.contains(where: code.contains)
+      let rest = exceptions.reduce(code) { $0.replacing($1, with: "") }
+      return forbidden.contains(where: rest.contains)
     }
   }
 

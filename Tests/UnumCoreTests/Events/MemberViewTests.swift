@@ -28,7 +28,7 @@ struct MemberViewTests {
     ]
     for (index, stamp, second) in contacts {
       members.updateObservations(at: index) {
-        $0.recordWrite(TaggedStamp(stamp))
+        $0.recordStamp(stamp)
         $0.recordContact(at: start + .seconds(second), durability: .inMemory)
       }
     }
@@ -70,7 +70,7 @@ struct MemberViewTests {
   @Test func `a member with the losing value of our generation is behind`() {
     var members = Context.withPeers(1).members
     members.updateObservations(at: 1) {
-      $0.recordWrite(TaggedStamp(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1)))
+      $0.recordStamp(Stamp(generation: Self.stamp.generation, value: Self.stamp.value - 1))
       $0.recordContact(at: start + .seconds(11), durability: .inMemory)
     }
 

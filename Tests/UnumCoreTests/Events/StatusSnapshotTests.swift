@@ -34,7 +34,7 @@ struct StatusSnapshotTests {
 
     fixture.skipTime(.microseconds(10))
     var current = Peer(1)
-    current.stamp = Stamp(generation: 1, value: 7)
+    current.stamp = fixture.node.stamp
     fixture.receive(from: current)
     fixture.receive(from: Peer(2))
     #expect(fixture.member(Peer(1))?.convergence == .current)

@@ -146,7 +146,7 @@ struct Harness {
     return Node(
       identity: Identity(address: address, name: name, httpPort: 8080), settings: settings,
       seed: randomSeed, key: SecretKey(low: address.low, high: restarts), now: now(clockError: clockError),
-      restored: StampWithLineage(disk.stamp), votes: disk.votes)
+      restored: disk.stamp, votes: disk.votes)
   }
 
   mutating func crash(_ name: String) { hosts[index(name)].isRunning = false }
@@ -202,7 +202,7 @@ struct Harness {
         hosts[index].disk = Disk(votes: votes, stamp: stamp)
         didStore = true
       case .left: hosts[index].isRunning = false
-      case .notify, .keepConnections, .dial, .publish, .retract, .complete, .publishState, .report, .store,
+      case .notify, .keepConnections, .dial, .publish, .retract, .accepted, .complete, .publishState, .report, .store,
         .publishMembers, .publishStatus, .confirmFresh:
         break
       }

@@ -16,7 +16,10 @@ struct Peer: Equatable {
   var version = SoftwareVersion(0, 1, 0)
   var clusterSize: UInt16?
   var stamp = Stamp.initial
-  var lineage = Lineage.unknown
+  /// The age that the peer states. It does not grow.
+  var age = StampAge.unknown
+  /// How far the peer's wall clock is ahead of the true time; nil if its datagrams have no clock.
+  var clockError: Duration?
   var timeLeft: Duration?
   var isAuthoritative = true
   var isBlockedBySeed = false
@@ -45,7 +48,7 @@ struct Peer: Equatable {
     sender.cookie = cookie
     sender.isLossy = isLossy
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
-    message.lineage = lineage
+    message.age = age
     message.timeLeft = timeLeft
     if body == .ack { message.alarms = alarms }
     return message
@@ -67,7 +70,7 @@ struct NodeFixture {
     var message: Message
   }
 
-  /// The default wall clock at the start, in microseconds since 1970.
+  /// The true time at the start, in microseconds since 1970. It is also the default of the node's wall clock.
   static let wall: UInt64 = 1_795_300_000_000_000
   static let cluster = Hash.of(Settings().cluster)
   /// The one-way delay to and from the responding peers, in microseconds.
@@ -98,7 +101,7 @@ struct NodeFixture {
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
     lastSeen: [RememberedMember] = [], expected: [NamedMember] = [],
-    restored: Stamp = .initial, lineage: Lineage = .unknown, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
+    restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
     _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
@@ -109,7 +112,7 @@ struct NodeFixture {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: StampWithLineage(restored, lineage), timeLeft: timeLeft, lastSeen: lastSeen, expected: expected,
+      restored: restored, timeLeft: timeLeft, lastSeen: lastSeen, expected: expected,
       votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
@@ -120,6 +123,14 @@ struct NodeFixture {
     var fixture = NodeFixture(change)
     fixture.join((1...peers).map { Peer($0) })
     fixture.advance(by: .seconds(2))
+    return fixture
+  }
+
+  /// A node that has had acks from all of its peers. Their clocks are so far ahead of the true time.
+  static func withClocks(_ errors: [Duration], wall: UInt64 = NodeFixture.wall) -> NodeFixture {
+    var fixture = NodeFixture(wall: wall)
+    fixture.join(errors.enumerated().map { Peer($0.offset + 1).withClock($0.element) })
+    fixture.advance(by: .seconds(10))
     return fixture
   }
 
@@ -160,9 +171,9 @@ struct NodeFixture {
   private mutating func respond(to sent: Sent) {
     guard let index = responding.firstIndex(where: { $0.address == sent.to }) else { return }
     let request = sent.message
-    if request.tagged > responding[index].message(.ack).tagged {
+    if request.stamp > responding[index].stamp {
       responding[index].stamp = request.stamp
-      responding[index].lineage = request.lineage
+      responding[index].age = request.age
     }
     let peer = responding[index]
     switch request.body {
@@ -192,7 +203,11 @@ struct NodeFixture {
     _ body: Message.Body, from peer: Peer, nonce: UInt64 = 0, rumours: [Record] = [],
     after delay: Duration = NodeFixture.roundTrip
   ) {
-    let message = peer.message(body, nonce: nonce, digest: digest(of: peer), rumours: rumours)
+    var message = peer.message(body, nonce: nonce, digest: digest(of: peer), rumours: rumours)
+    if let error = peer.clockError {
+      let sentAt = elapsed + delay - .microseconds(NodeFixture.delay)
+      message.clock = UInt64(Int64(NodeFixture.wall) + (sentAt + error).microseconds)
+    }
     inFlight.append(Response(arrival: time + delay.microseconds, message: message))
   }
 
@@ -361,7 +376,7 @@ extension [Effect] {
   var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
   var notifiedMembers: [Address] {
-    compactMap { if case .notify(let target, _, _) = $0 { target.member } else { nil } }
+    compactMap { if case .notify(let target, _) = $0 { target.member } else { nil } }
   }
   var receipts: [Receipt] { results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } } }
   var receiptOutcomes: [Receipt.Outcome] { receipts.map(\.outcome) }

@@ -2,30 +2,26 @@
 // possible. `ReferenceValueTests` compares the real node with it.
 //
 // It imports nothing and uses only integers, because a model that shared the core's types would share their mistakes.
-//
-// A generation counts writes. Its ceiling is the clock, read as a number of microseconds, plus a margin. So the ceiling
-// rises faster than anyone can write.
+// All times are in microseconds. The clocks stand still, so every write of the node has the age 0.
 
 /// The value of one node: what it holds, and what became of the last write of its own clients.
 struct ReferenceValue {
+  var wall: Int
+  let released: Int
+  /// The age of the stamp that the node holds.
+  var age: Int
   var generation = 0
   var value = 42
   var sets = 0
   var overwritten = 0
-  /// The number of writes that may or may not have been overwritten.
-  var unknown = 0
-  /// What the node has held since the last stamp that kept nothing. `isOpen` marks own writes that are not lost.
-  private var held: [(generation: Int, value: Int, isOpen: Bool)] = []
+  /// The value of the node's last write, until that is lost.
+  var lastWritten: Int?
 
-  /// In microseconds, like all times here.
   static let day = 24 * 60 * 60 * 1_000_000
   static let year = 365 * day
-  /// How far the generation of a write or a member's stamp may exceed the clock. Two clocks may be two years apart.
-  /// One day is the margin of a notify, and the other day leaves room for further writes.
-  static let memberMargin = 2 * year + 2 * day
 
-  /// The later of the wall clock and the build date.
-  static func effectiveClock(wall: Int, built: Int) -> Int { max(wall, built) }
+  var notifyCeiling: Int { max(wall, released) + 25 * ReferenceValue.year }
+  var memberCeiling: Int { max(wall, released) + 50 * ReferenceValue.year }
 
   /// Stamps are ordered first by generation, then by value.
   private func isLessThan(generation otherGeneration: Int, value otherValue: Int) -> Bool {
@@ -33,43 +29,47 @@ struct ReferenceValue {
     return value < otherValue
   }
 
+  private var nextGeneration: Int {
+    if wall >= released, wall > generation { return wall }
+    if generation >= notifyCeiling { return generation + 1 }
+    return min(generation + 1 + age / 2, notifyCeiling)
+  }
+
   /// A client writes a value. Returns whether the write was accepted.
-  mutating func set(_ newValue: Int, clock: Int) -> Bool {
-    if generation + 1 > clock + ReferenceValue.memberMargin { return false }
-    generation += 1
+  mutating func set(_ newValue: Int) -> Bool {
+    if nextGeneration > memberCeiling { return false }
+    generation = nextGeneration
     value = newValue
+    age = 0
     sets += 1
-    held.append((generation, value, isOpen: true))
+    lastWritten = newValue
     return true
   }
 
-  /// A notify brings a stamp. Returns false if the stamp is new and more than a day above the clock.
-  mutating func receiveNotify(generation: Int, value: Int, clock: Int) -> Bool {
-    if generation > clock + ReferenceValue.day, isLessThan(generation: generation, value: value) { return false }
-    merge(generation: generation, value: value)
+  /// A notify brings a stamp. Returns false if the stamp is new and above the ceiling.
+  mutating func receiveNotify(generation: Int, value: Int) -> Bool {
+    if generation > notifyCeiling, isLessThan(generation: generation, value: value) { return false }
+    merge(generation: generation, value: value, age: 0)
     return true
   }
 
   /// A member gossips its stamp. Returns whether the stamp was accepted.
-  mutating func receiveGossip(generation: Int, value: Int, clock: Int) -> Bool {
-    if generation > clock + ReferenceValue.memberMargin { return false }
-    merge(generation: generation, value: value)
+  mutating func receiveGossip(generation: Int, value: Int, age: Int) -> Bool {
+    if generation > memberCeiling { return false }
+    merge(generation: generation, value: value, age: age)
     return true
   }
 
-  /// A stamp keeps the last write with its value, and all before that. Of the other writes, one of the stamp's own
-  /// generation is certainly overwritten. The fate of the rest is unknown, because stamps have no lineage here.
-  /// `OwnWriteOutcomesTests` covers lineages.
-  private mutating func merge(generation: Int, value: Int) {
-    guard isLessThan(generation: generation, value: value) else { return }
-    let keptCount = held.lastIndex { $0.value == value }.map { $0 + 1 } ?? 0
-    for index in keptCount..<held.count where held[index].isOpen {
-      if held[index].generation == generation { overwritten += 1 } else { unknown += 1 }
-      held[index].isOpen = false
+  private mutating func merge(generation: Int, value: Int, age: Int) {
+    if generation == self.generation, value == self.value { self.age = max(self.age, age) }
+    if generation > 0, isLessThan(generation: generation, value: value) {
+      self.generation = generation
+      self.value = value
+      self.age = age
     }
-    if keptCount == 0 { held = [] }
-    held.append((generation, value, isOpen: false))
-    self.generation = generation
-    self.value = value
+    if let lastWritten, lastWritten != self.value, self.age > 0 {
+      overwritten += 1
+      self.lastWritten = nil
+    }
   }
 }

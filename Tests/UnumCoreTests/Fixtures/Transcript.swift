@@ -1,5 +1,5 @@
 // A readable account of what nodes do. It leaves out nonces and digests, which are noise to a reader and have other
-// tests. Incarnations are shown as microseconds since the start of the test's clock.
+// tests. Incarnations, and generations that are times, are shown as microseconds since the start of the test's clock.
 
 @testable import UnumCore
 
@@ -40,7 +40,7 @@ struct Transcript {
     case "set": harness.set(arguments[0], Int64(arguments[1])!)
     case "add":
       let amount = Int64(arguments[1])!
-      harness.handle(arguments[0], .operationRequested(ConsensusOperation(.add(amount)), RequestID(0)))
+      harness.handle(arguments[0], .writeRequested(Write(.add(amount)), RequestID(0)))
     // For example, "cut a b | c" separates c from a and b.
     case "cut", "mend":
       let sides = arguments.split(separator: "|").map { Array($0) }
@@ -136,9 +136,9 @@ struct Transcript {
     case .publishState(let state): ifShown("seat", text(state))
     case .report(.summary): nil
     case .report(let report): ifShown("report", text(report))
-    case .store(let stamp, _, _): ifShown("store", "stores \(text(stamp))")
+    case .store(let stamp, _): ifShown("store", "stores \(text(stamp))")
     case .storeVotes(let record, _, _): shown.contains("store") ? "syncs \(text(record))" : nil
-    case .notify, .keepConnections, .dial, .resolve, .publishMembers, .publishStatus, .confirmFresh: nil
+    case .notify, .keepConnections, .dial, .resolve, .accepted, .publishMembers, .publishStatus, .confirmFresh: nil
     }
   }
 
@@ -165,11 +165,11 @@ struct Transcript {
 
   private func text(_ report: Report) -> String {
     switch report {
-    case .valueChanged(let from, let to, let notifier, _): "\(text(from)) becomes \(text(to)), says \(notifier)"
+    case .valueChanged(let from, let to, let notifier): "\(text(from)) becomes \(text(to)), says \(notifier)"
     case .timerEnded(let stamp): "ends \(text(stamp))"
     case .writeOverwritten(let lost, let winner): "sees its write \(text(lost)) give way to \(text(winner))"
-    case .writesUnknown(let count, let stamp): "does not know if \(count) writes led to \(text(stamp))"
-    case .writesReplaced(let last): "sees its writes up to \(text(last)) replaced"
+    case .writeUnknown(let write, let other): "does not know if its write \(text(write)) came before \(text(other))"
+    case .notifyIgnored(let stamp): "ignores the notify of \(text(stamp))"
     case .stampGivenUp(let stamp, let other): "gives up \(text(stamp)) for \(text(other))"
     case .note(.clocksDiffer(_, let address, _)): "finds the clock of \(name(address)) far ahead"
     case .memberChanged(_, let address, let old, let new, let reason):
@@ -276,10 +276,15 @@ struct Transcript {
   }
 
   private func text(_ result: RequestResult) -> String {
-    if case .done(let stamp, nil) = result { text(stamp) } else { "\(result)" }
+    if case .done(let stamp) = result { text(stamp) } else { "\(result)" }
   }
 
-  private func text(_ stamp: Stamp) -> String { "\(stamp.value)@\(stamp.generation)" }
+  /// "7@3" is the value 7 of generation 3. In "7@t2000", the generation is 2000 microseconds after the start.
+  private func text(_ stamp: Stamp) -> String {
+    let isTime = stamp.generation >= Settings().released
+    return isTime ? "\(stamp.value)@t\(text(stamp.generation))" : "\(stamp.value)@\(stamp.generation)"
+  }
+
   private func text(_ incarnation: UInt64) -> String { String(Int64(incarnation) - Int64(NodeFixture.wall)) }
 
   private func name(_ address: Address) -> String {

@@ -113,8 +113,8 @@ struct VoterFixture {
     -> [Effect]
   {
     requests += 1
-    return fixture.handle(
-      .operationRequested(ConsensusOperation(change, if: condition), RequestID(requests), within: timeout))
+    guard let change else { return fixture.handle(.readRequested(RequestID(requests), within: timeout)) }
+    return fixture.request(Write(change, ifCurrent: condition, timeout: timeout), id: requests)
   }
 
   /// Requests a write whose condition fails, so that it takes a round but changes nothing.

@@ -7,7 +7,7 @@ import Testing
 
 struct ClosedPortTests {
   private static let seeds = ["a", "z"]
-  private static let forcedWrite = Event.writeRequested(.set(1), RequestID(99), isForced: true)
+  private static let forcedWrite = Event.writeRequested(Write(.set(1), isForced: true), RequestID(99))
 
   /// Nodes a and b, which hold 5.
   private func twoNodes() -> Harness {

@@ -1,8 +1,7 @@
-// When a node is cut off, cannot force a write, or holds the only copy of one.
+// When a node is cut off, or holds the only copy of a write.
 //
 // A node is `.synchronised` if it is in contact with enough members, `.cutOff` if it is cut off, and `.first` if it
-// needs no peers. The *size* is how many nodes the cluster should have. A *forced* write takes its generation from the
-// clock, in milliseconds, so that it wins over earlier writes beyond a partition.
+// needs no peers. The *size* is how many nodes the cluster should have.
 
 import Testing
 
@@ -36,7 +35,7 @@ struct HealthTests {
 
     // Even a node that is cut off accepts writes.
     let effects = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(effects.results == [.done(Stamp(generation: 1, value: 5))])
+    #expect(effects.results == [.done(fixture.stamp(5))])
 
     // In each case, one more member is enough.
     fixture.join([Peer(9)])
@@ -69,26 +68,6 @@ struct HealthTests {
     #expect(!fixture.node.health.state.isCutOff)
   }
 
-  @Test func `a write cannot be forced until the clock is within a second of the stamp`() {
-    let clockMilliseconds = NodeFixture.wall / 1000
-    var fixture = NodeFixture(restored: Stamp(generation: clockMilliseconds + 5_000, value: 1))
-    #expect(fixture.node.health.cannotForceReason == .stampAhead(milliseconds: 5_000))
-
-    fixture.advance(by: .seconds(4))
-    _ = fixture.handle(.timePassed)
-    #expect(fixture.node.health.cannotForceReason == nil)
-  }
-
-  @Test func `an unset clock is a fault only without voters`() {
-    // A clock counts as unset if it is before the program's release date.
-    let inAMinute = NodeFixture.wall + 60_000_000
-    let plain = NodeFixture { $0.released = inAMinute }
-    let voter = VoterFixture.seated { $0.released = inAMinute }
-
-    #expect(plain.node.health.cannotForceReason == .beforeRelease)
-    #expect(voter.fixture.node.health.cannotForceReason == nil)
-  }
-
   @Test func `a write is unreplicated until a member is seen to hold it`() {
     var fixture = NodeFixture.settled(peers: 1)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
@@ -98,7 +77,7 @@ struct HealthTests {
 
     // The member still has the old stamp, and the peer that has the new one is no member.
     for peer in [member, unverifiedPeer] { fixture.receive(from: peer) }
-    #expect(fixture.node.replica.unreplicatedWrite == Stamp(generation: 1, value: 5))
+    #expect(fixture.node.replica.unreplicatedWrite == fixture.stamp(5))
 
     member.stamp = fixture.node.stamp
     fixture.receive(from: member)
@@ -107,19 +86,19 @@ struct HealthTests {
 
   @Test(
     arguments: [
-      (value: 4, unreplicated: Stamp(generation: 1, value: 5)),
-      (value: 6, unreplicated: nil),
-    ] as [(Int64, Stamp?)])
-  func `a write stays unreplicated if a member's concurrent write loses to it`(value: Int64, unreplicated: Stamp?) {
+      (value: 4, isUnreplicated: true),
+      (value: 6, isUnreplicated: false),
+    ] as [(Int64, Bool)])
+  func `a write stays unreplicated if a member's concurrent write loses to it`(value: Int64, isUnreplicated: Bool) {
     var fixture = NodeFixture.settled(peers: 1)
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     var member = Peer(1)
     // Within a generation, the greater value wins.
-    member.stamp = Stamp(generation: 1, value: value)
+    member.stamp = fixture.stamp(value)
 
     fixture.receive(from: member)
 
-    #expect(fixture.node.replica.unreplicatedWrite == unreplicated)
+    #expect(fixture.node.replica.unreplicatedWrite == (isUnreplicated ? fixture.stamp(5) : nil))
   }
 
   @Test func `a stored write does not count as unreplicated`() {

@@ -190,9 +190,8 @@ struct MissingMembersTests {
   ])
   mutating func `a write names a remembered member only if it needs that member`(goal: CopyGoal, behind: [String]) {
     restart(meeting: [Peer(2)])
-    fixture.requestSet(5)
 
-    var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), goal, within: .seconds(1), RequestID(2)))
+    var effects = fixture.requestSet(5, waitFor: goal, within: .seconds(1))
     effects += fixture.advance(by: .seconds(2))
 
     #expect(effects.receipts.map(\.behind) == [behind])

@@ -127,7 +127,7 @@ struct RuleTests {
     fixture.advance(by: .seconds(2))
     let ceiling = GenerationCeiling(wall: fixture.now.wall, released: Settings().released).forUnverifiedPeers
     let boundaries: [UInt64] = [0, 1, ceilingAtStart - 1, ceiling, ceiling + 1, ceiling + 2, 1 << 53, .max]
-    // The ceiling is below 2^51, so most of these are refused.
+    // The ceiling is below 2^52, so most of these are refused.
     let random56Bits = (0..<40).map { _ in generator.next() >> 8 }
 
     for generation in boundaries + random56Bits {

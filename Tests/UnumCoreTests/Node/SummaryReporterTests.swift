@@ -70,7 +70,7 @@ struct SummaryReporterTests {
       (value: 8, summaries: 1),
     ]
     for write in writes {
-      var effects = fixture.handle(.writeRequested(.setTimed(write.value, for: .seconds(60), then: 0), RequestID(1)))
+      var effects = fixture.request(Write(.setTimed(write.value, for: .seconds(60), then: 0)))
       effects += fixture.advance(by: .milliseconds(1_100))
       let summaries = effects.compactMap { Summary($0) }
       #expect(summaries.count == write.summaries)

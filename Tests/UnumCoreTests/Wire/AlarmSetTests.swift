@@ -16,7 +16,7 @@ struct AlarmSetTests {
   @Test func `each bit keeps its meaning, and an unknown one has a number`() {
     let names = [
       "disk_failed", "no_quorum", "no_seat", "address_unreachable", "send_refused", "cut_off", "seed_incompatible",
-      "cannot_force", "watch_failing", "secrets_refused", "certificate_expiring", "key_change_unfinished",
+      "clock_wrong", "watch_failing", "secrets_refused", "certificate_expiring", "key_change_unfinished",
       "disk_degraded", "watch_missing", "duplicate_voter", "initial_values_differ", "gossip_blocked", "alarm_31",
     ]
     let bits0To16And31 = AlarmSet(rawValue: 0x8001_FFFF)

@@ -19,7 +19,8 @@ struct GoldenDatagramsTests {
       stamp: Stamp(generation: 0x11, value: -2), digest: 0x2122_2324_2526_2728, nonce: 0x3132_3334_3536_3738,
       body: body,
       rumours: rumours)
-    message.lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758, tag: 0x595A)
+    message.age = .known(.microseconds(0x41_4243_4445))
+    message.clock = 0x06_5152_5354_5556
     message.sender.cookie = 0x6162_6364_6566_6768
     message.paddedSize = paddedSize
     return message
@@ -61,7 +62,7 @@ struct GoldenDatagramsTests {
     sized.clusterSize = 0x0405
     let storing = changed(.ping(target: v4)) {
       $0.sender.durability = .storing
-      $0.sender.stored = .init(generation: 0x71, hash: 0x7273)
+      $0.sender.storedGeneration = 0x71
     }
     let heldBack = changed(.gossip) {
       $0.sender.address = v6
@@ -75,6 +76,7 @@ struct GoldenDatagramsTests {
     }
     return [
       ("timed", withTimer),
+      ("age_unknown", changed(.gossip) { $0.age.isKnown = false }),
       ("challenge", changed(.ack) { $0.challenge = 0x7172_7374_7576_7778 }),
       ("storing", storing),
       ("stored", changed(.gossip) { $0.sender.durability = .stored }),
@@ -133,7 +135,7 @@ struct GoldenDatagramsTests {
   private static let cluster = Hash.of("unum")
   private static let folder = repositoryRoot + "/Tests/Golden"
   /// The release whose bytes this version writes. If the encoding changes, add a folder and name it here.
-  private static let latest = "0.1.0"
+  private static let latest = "0.2.0"
 
   /// The datagrams of a release, by name.
   private static func golden(_ release: String) throws -> [String: [UInt8]] {
@@ -160,7 +162,12 @@ struct GoldenDatagramsTests {
   @Test func `the datagrams of every release keep their meaning`() throws {
     for release in try FileManager.default.contentsOfDirectory(atPath: Self.folder) {
       for (name, bytes) in try Self.golden(release) {
-        let meaning = Self.all.first { $0.name == name }?.message
+        var meaning = try #require(Self.all.first { $0.name == name }).message
+        if release == "0.1.0" {
+          // Its header lacks the flag for these two fields.
+          meaning.age = .unknown
+          meaning.clock = 0
+        }
         #expect(try Wire.decode(bytes, cluster: Self.cluster) == meaning, "\(name) of \(release)")
       }
     }
@@ -220,7 +227,6 @@ struct GoldenDatagramsTests {
         #expect(preview?.kind == message.body.kind, "\(name)")
         #expect(preview?.isAuthoritative == isAuthoritative, "\(name)")
         #expect(preview?.incarnation == message.sender.incarnation)
-        #expect(preview?.tag == message.lineage.tag)
         #expect(preview?.sender == sender)
         #expect(DatagramPreview(Array(bytes.prefix(20))) == nil)
       }

@@ -15,6 +15,8 @@ struct RoomToGrowTests {
   /// Positions in a datagram from an IPv4 sender, without a timer.
   private enum Offset {
     static let headerFlags = 1
+    /// Eight bytes, and then eight of the clock.
+    static let age = 37
     /// Two bytes. The first one also holds flags.
     static let bodySize = 86
     static let body = 88
@@ -27,9 +29,9 @@ struct RoomToGrowTests {
     inMemory.paddedSize = 0
     var storing = inMemory
     storing.sender.durability = .storing
-    var withStoredStamp = storing
-    withStoredStamp.sender.stored = .init(generation: 5, hash: 7)
-    return [inMemory, storing, withStoredStamp]
+    var withStoredGeneration = storing
+    withStoredGeneration.sender.storedGeneration = 5
+    return [inMemory, storing, withStoredGeneration]
   }
 
   /// Encodes a message, changes its bytes, and corrects the checksum.
@@ -68,12 +70,52 @@ struct RoomToGrowTests {
   }
 
   @Test(arguments: [
-    (offset: Offset.headerFlags, unusedBits: [1, 2, 3, 4, 5]),
+    (offset: Offset.headerFlags, unusedBits: [2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
     (offset: Offset.bodySize, unusedBits: [5]),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
     for message in Self.messages { Self.expectFlagRules(at: offset, unusedBits: unusedBits, in: message) }
+  }
+
+  @Test func `a flag in the header says that the age and the clock are valid`() {
+    let flag: UInt8 = 0b10
+    for message in Self.messages {
+      var withoutBoth = message
+      withoutBoth.age = .unknown
+      withoutBoth.clock = 0
+
+      #expect(Wire.encode(message, cluster: Self.cluster)[Offset.headerFlags] & flag == flag)
+      #expect(Self.decode(message) { $0[Offset.headerFlags] &= ~flag } == .success(withoutBoth))
+    }
+  }
+
+  @Test(arguments: [false, true]) func `the age and the clock have their places`(isKnown: Bool) {
+    var message = Peer(1).message(.gossip)
+    message.age = StampAge(duration: .microseconds(0x0102), isKnown: isKnown)
+    message.clock = 0x0304
+    let age: UInt64 = isKnown ? 1 << 63 | 0x0102 : 0x0102
+
+    let bytes = Wire.encode(message, cluster: Self.cluster)
+
+    #expect(Array(bytes[Offset.age..<Offset.age + 16]) == age.bigEndianBytes + message.clock.bigEndianBytes)
+  }
+
+  @Test(arguments: [0, 1 << 62, UInt64(Int64.max), 1 << 63, .max] as [UInt64])
+  func `no age and no clock crashes a node, or leaves it unwritable`(word: UInt64) throws {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.responding = []
+    let ping = try fixture.advance(untilSent: .ping, within: .seconds(5))
+    let ack = Peer(1).holding(fixture.stamp(1, in: .seconds(60))).message(.ack, nonce: ping.message.nonce)
+    let bytes = Self.encode(ack) {
+      $0.replaceSubrange(Offset.age..<Offset.age + 16, with: word.bigEndianBytes + word.bigEndianBytes)
+    }
+
+    _ = fixture.handle(.received(bytes, from: Peer(1).address))
+    fixture.advance(by: .seconds(1))
+    #expect(fixture.ack != nil)
+
+    #expect(fixture.requestSet(0).published.map(\.value) == [0])
   }
 
   @Test(arguments: [
@@ -92,8 +134,8 @@ struct RoomToGrowTests {
     for message in Self.messages {
       var gossip = message
       gossip.body = .gossip
-      // The stored stamp follows the body, so it cannot be found if the body is unknown.
-      gossip.sender.stored = nil
+      // The stored generation follows the body, so it cannot be found if the body is unknown.
+      gossip.sender.storedGeneration = nil
 
       for kind in unknownKinds {
         let expected = kind < firstCriticalKind ? .success(gossip) : Self.unsupported
@@ -109,9 +151,9 @@ struct RoomToGrowTests {
     variant.sender.durability = .storing
     variant.paddedSize = 0
     var variants: [Message] = []
-    for stored in [nil, Message.StoredStamp(generation: 5, hash: 7)] {
+    for stored: UInt64? in [nil, 5] {
       for challenge: UInt64? in [nil, 0, 7] {
-        variant.sender.stored = stored
+        variant.sender.storedGeneration = stored
         variant.challenge = challenge
         variants.append(variant)
       }
@@ -151,10 +193,10 @@ struct RoomToGrowTests {
     let ack = try #require(Self.messages.first { $0.body == .ack })
     let challengeFlag: UInt8 = 0b0000_1000
     let alarmsFlag: UInt8 = 0b0001_0000
-    let storedStampFlags: UInt8 = 0b0001_1000
+    let storedGenerationFlags: UInt8 = 0b0001_1000
 
     let withoutChallenge = Self.decode(ack) { $0[Offset.bodySize] |= challengeFlag }
-    let withoutStoredStamp = Self.decode(ack) { $0[Wire.flagsOffset] |= storedStampFlags }
+    let withoutStoredGeneration = Self.decode(ack) { $0[Wire.flagsOffset] |= storedGenerationFlags }
     let withHalfOfAlarms = Self.decode(ack) { bytes in
       let half: [UInt8] = [0, 1]
       bytes[Offset.bodySize] = alarmsFlag
@@ -163,7 +205,7 @@ struct RoomToGrowTests {
     }
 
     #expect(withoutChallenge == Self.malformed)
-    #expect(withoutStoredStamp == Self.malformed)
+    #expect(withoutStoredGeneration == Self.malformed)
     #expect(withHalfOfAlarms == Self.malformed)
   }
 

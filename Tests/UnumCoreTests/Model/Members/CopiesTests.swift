@@ -8,7 +8,7 @@ import Testing
 @testable import UnumCore
 
 struct CopiesTests {
-  private static let written = Stamp(generation: 1, value: 7)
+  private static let written = Stamp(generation: NodeFixture.wall + 1_600_000, value: 7)
 
   /// A node with three members. It holds a write, and knows that peer 1 holds the write too.
   private static func fixture() -> NodeFixture {

@@ -84,13 +84,13 @@ struct MembershipTests {
     for (time, stamp) in observations {
       member.forgetStamp()
       member.recordContact(at: Instant(microseconds: time), durability: .inMemory)
-      member.recordWrite(TaggedStamp(stamp))
+      member.recordStamp(stamp)
       #expect(member.lastContact == Instant(microseconds: time))
       #expect(member.stamp == stamp)
     }
 
-    member.recordWrite(TaggedStamp(highest))
-    member.recordWrite(TaggedStamp(.initial))
+    member.recordStamp(highest)
+    member.recordStamp(.initial)
     #expect(member.stamp == highest, "an older datagram came late")
 
     member.forgetStamp()
@@ -236,7 +236,7 @@ struct MembershipTests {
     func convergence(_ held: Stamp?, lastContact time: Int64, _ state: Record.State = .alive) -> Convergence? {
       var member = MemberEntry(record: Peer(1).record(state), since: start)
       member.recordContact(at: Instant(microseconds: time), durability: .inMemory)
-      if let held { member.recordWrite(TaggedStamp(held)) }
+      if let held { member.recordStamp(held) }
       return Convergence(of: member, against: ours, since: Instant(microseconds: changeTime))
     }
 
@@ -260,7 +260,7 @@ struct MembershipTests {
     // With a ceiling of 100, the greatest that counts is 7: 101 is too high, and the member with 9 dies.
     let generations: [UInt64] = [7, 101, 9, 5]
     for (index, generation) in zip(1...4, generations) {
-      members.updateObservations(at: index) { $0.recordWrite(TaggedStamp(Stamp(generation: generation, value: 1))) }
+      members.updateObservations(at: index) { $0.recordStamp(Stamp(generation: generation, value: 1)) }
     }
     members.update(at: 3, to: Peer(3).record(.dead), since: start)
 

@@ -34,8 +34,7 @@ struct DiskFormatTests {
   }
 
   private func write(_ stamp: Stamp, to file: inout [UInt8], _ store: inout DiskFormat) {
-    let lineage = Lineage(recent: stamp.generation, older: 7, tag: 9)
-    write(store.next(stamp, lineage), to: &file)
+    write(store.next(stamp), to: &file)
   }
 
   private func write(_ record: BlockWrite, to file: inout [UInt8]) {
@@ -83,7 +82,7 @@ struct DiskFormatTests {
 
   private static let queue = DispatchQueue(label: "images")
 
-  @Test func `the last record written is read back, with its lineage`() throws {
+  @Test func `the last record written is read back`() throws {
     for records in 0..<5 {
       let (store, file) = makeStore(records: records)
       #expect(file.count == DiskFormat.size)
@@ -92,10 +91,8 @@ struct DiskFormatTests {
       #expect(!isDamaged)
       if records == 0 {
         #expect(reopened.last.stamp == .initial)
-        #expect(reopened.last.lineage == .unknown)
       } else {
         #expect(reopened.last.stamp == stamp(records - 1))
-        #expect(reopened.last.lineage == Lineage(recent: UInt64(records), older: 7, tag: 9))
       }
     }
   }
@@ -114,9 +111,8 @@ struct DiskFormatTests {
     }
   }
 
-  /// The indices of the words that differ between records: sequence (4), stamp (5, 6), lineage (7, 8) and checksum
-  /// (63).
-  private let varyingWords = [4, 5, 6, 7, 8, 63]
+  /// The indices of the words that differ between records: sequence (4), stamp (5, 6) and checksum (63).
+  private let varyingWords = [4, 5, 6, 63]
 
   /// Writes part of a record. `subset` has a bit for each varying word of each copy, which is set if it is written.
   private func tear(_ record: BlockWrite, in file: inout [UInt8], subset: Int, filling: Filling) {
@@ -147,7 +143,7 @@ struct DiskFormatTests {
     for records in 0..<3 {
       let (before, file) = makeStore(records: records)
       var after = before
-      let record = after.next(stamp(records), Lineage.unknown)
+      let record = after.next(stamp(records))
       for filling in Filling.allCases {
         for subset in 0..<subsetCount {
           var torn = file
@@ -175,7 +171,7 @@ struct DiskFormatTests {
       let records = image % 5
       let (synced, file) = makeStore(records: records)
       var killed = synced
-      let unsynced = killed.next(stamp(records), Lineage.unknown)
+      let unsynced = killed.next(stamp(records))
       var restarted = killed
       let repeated = restarted.repeatLast(identityLow: 1, identityHigh: 2)
 
@@ -245,7 +241,7 @@ struct DiskFormatTests {
     var (store, file) = makeStore(records: 0)
     var votes = store.last.votes
     votes.promised = Ballot(counter: 1, proposer: 0)
-    write(store.next(Stamp.initial, Lineage.unknown, votes: votes), to: &file)
+    write(store.next(Stamp.initial, votes: votes), to: &file)
 
     write(store.repeatLast(identityLow: 10, identityHigh: 7), to: &file)
 
@@ -280,7 +276,7 @@ struct DiskFormatTests {
       let records = image % 4
       let (before, file) = makeStore(records: records)
       var after = before
-      let record = after.next(stamp(records), Lineage.unknown)
+      let record = after.next(stamp(records))
 
       var torn = file
       tear(record, in: &torn, &generator)
@@ -299,9 +295,9 @@ struct DiskFormatTests {
   }
 
   @Test func `a record is zero where later versions will write more`() {
-    // The bytes between the lineage and the checksum, but for the tag. This record has no votes and no timer.
+    // The bytes between the stamp and the checksum. This record has no votes and no timer.
     let file = makeStore(records: 3).file
-    let reservedBytes = file[72..<448] + file[450..<504]
+    let reservedBytes = file[56..<504]
     #expect(reservedBytes.allSatisfy { $0 == 0 })
   }
 }

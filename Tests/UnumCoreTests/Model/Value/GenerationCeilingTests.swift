@@ -1,7 +1,7 @@
 // The highest generation that a node accepts, which follows the clock.
 //
-// The ceiling is the clock in microseconds since 1970, plus a margin: a day for unverified peers, and two years and two
-// days for members. A clock before the program's release date counts as that date.
+// The ceiling is the clock in microseconds since 1970, plus a margin: 25 years for unverified peers, and 50 for
+// members. A clock before the program's release date counts as that date.
 
 import Testing
 
@@ -9,6 +9,7 @@ import Testing
 
 struct GenerationCeilingTests {
   private static let released: UInt64 = 1_795_219_200_000_000
+  private static let year: UInt64 = 365 * 86_400_000_000
   private static let year2200: UInt64 = 7_258_118_400_000_000
   /// Readings of the wall clock, in microseconds and in ascending order.
   private static let wallClocks: [UInt64] = [
@@ -29,11 +30,10 @@ struct GenerationCeilingTests {
     #expect(secondLater.forUnverifiedPeers - atRelease.forUnverifiedPeers == 1_000_000)
   }
 
-  @Test func `an unverified peer's highest stamp leaves room for writes, even on a clock two years behind`() {
-    let twoYearsAndADay = Duration.seconds(731 * 86_400)
+  @Test func `the ceilings are 25 and 50 years above the clock`() {
     for wall in Self.wallClocks {
-      let room = ceiling(wall).forMembers - ceiling(wall).forUnverifiedPeers
-      #expect(room == UInt64(twoYearsAndADay.microseconds))
+      #expect(ceiling(wall).forUnverifiedPeers == ceiling(wall).effectiveClock + 25 * Self.year)
+      #expect(ceiling(wall).forMembers == ceiling(wall).effectiveClock + 50 * Self.year)
     }
   }
 
@@ -58,5 +58,62 @@ struct GenerationCeilingTests {
     let highest = Stamp(generation: ceiling, value: 5)
     let atCeiling = fixture.handle(.notified(highest, by: "liar", RequestID(2)))
     #expect(atCeiling.results == [.done(highest)])
+  }
+
+  @Test(arguments: [(excess: 0, isAdopted: true), (excess: 1, isAdopted: false)] as [(UInt64, Bool)])
+  func `a member's stamp is adopted up to 50 years above the wall clock`(excess: UInt64, isAdopted: Bool) {
+    var fixture = NodeFixture.settled(peers: 1)
+    let stamp = Stamp(generation: fixture.generation() + 50 * Self.year + excess, value: 1)
+
+    let effects = fixture.receiveGossip(stamp, age: .unknown)
+
+    #expect(effects.published == (isAdopted ? [stamp] : []))
+  }
+
+  @Test func `a host whose clock is unset takes an honest notify 24 years after the release`() {
+    var fixture = NodeFixture(wall: 1)
+    let honest = Stamp(generation: Self.released + 24 * Self.year, value: 1)
+
+    #expect(fixture.receiveNotify(honest).published == [honest])
+  }
+
+  @Test func `the cluster's clock takes no write above the ceiling of notifies`() {
+    let thirtyYears = Duration.microseconds(30 * Self.year)
+    let fixture = NodeFixture.withClocks([thirtyYears, thirtyYears])
+
+    #expect(fixture.nextGeneration == fixture.generation() + 25 * Self.year)
+  }
+
+  @Test func `a false age takes no write above the ceiling of notifies`() {
+    var fixture = NodeFixture.settled(peers: 1)
+
+    fixture.receiveGossip(fixture.stamp(1, in: .seconds(60)), age: .known(.microseconds(60 * Self.year)))
+
+    #expect(fixture.nextGeneration == fixture.generation() + 25 * Self.year)
+  }
+
+  @Test func `between the two ceilings a write adds one, whatever the stamp's age`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    let held = fixture.stamp(1, in: .microseconds(30 * Self.year))
+
+    fixture.receiveGossip(held, age: .known(.seconds(10)))
+
+    #expect(fixture.nextGeneration == held.generation + 1)
+  }
+
+  @Test func `a stamp at the members' ceiling blocks writes only until the clock moves`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    let held = fixture.stamp(1, in: .microseconds(50 * Self.year))
+    fixture.receiveGossip(held, age: .unknown)
+
+    var effects = fixture.requestSet(0)
+    #expect(effects.results == [.aboveCeiling(held.generation)])
+
+    fixture.advance(by: .microseconds(1))
+    effects = fixture.request(Write(.setTimed(0, for: .seconds(1), then: 1)))
+    #expect(effects.results == [.aboveCeiling(held.generation + 1)], "the timer's end would not fit")
+
+    effects = fixture.requestSet(0)
+    #expect(effects.results == [.done(Stamp(generation: held.generation + 1, value: 0))])
   }
 }

@@ -13,10 +13,12 @@ struct StampTests {
     values.map { Stamp(generation: generation, value: $0) }
   }
 
+  private static let context = Context.withPeers(0)
+
   /// What a new register holds after it has merged `stamps` in turn.
   private static func merged(_ stamps: Stamp...) -> Stamp {
-    var register = Register(after: [])
-    for stamp in stamps { register.receive(stamp) }
+    var register = Register(at: start)
+    for stamp in stamps { _ = register.merge(stamp, age: .unknown, context) }
     return register.stamp
   }
 

@@ -22,7 +22,6 @@ struct TimerFormatTests {
       #expect(lower < higher)
       #expect(!(higher < lower))
     }
-    #expect(Set(ascending.map { Lineage.hash(of: TaggedStamp($0)) }).count == ascending.count)
   }
 
   @Test func `the text of a stamp includes its timer`() {
@@ -93,7 +92,7 @@ struct TimerFormatTests {
     votes.state = largestState
 
     // Write a record, and then write it again, as a restarted process does with a newly drawn identity.
-    _ = store.next(stamp, Lineage.unknown, timeLeft: .seconds(5), votes: votes)
+    _ = store.next(stamp, timeLeft: .seconds(5), votes: votes)
     _ = store.repeatLast(identityLow: 5, identityHigh: 6)
 
     let read = try DiskFormat.reading(store.image, cluster: 1).store.last

@@ -279,14 +279,13 @@ struct CorroborationTests {
 
     // Of the earlier members, only peer 1 confirms the write.
     fixture.responding = isReal ? [Self.newcomer] : []
-    fixture.requestSet(5)
-    let peer = Peer(1).holding(fixture.currentWrite)
+    fixture.requestSet(5, waitFor: .all, within: .seconds(9))
+    let peer = Peer(1).holding(fixture.node.stamp)
     fixture.receive(from: peer)
     fixture.advance(by: .milliseconds(1))
 
     fixture.mention([Self.newcomer.record()], by: [Peer(2), Peer(3)])
-    var effects = fixture.handle(.copiesWanted(peer.stamp, .all, within: .seconds(9), RequestID(2)))
-    effects += fixture.advance(by: .seconds(9))
+    let effects = fixture.advance(by: .seconds(9))
 
     #expect(effects.receipts.map(\.copies) == [2], "this node and peer 1")
   }
@@ -317,9 +316,7 @@ struct CorroborationTests {
     let listedFakes = fixture.node.activeMembers.count - 81
     #expect(listedFakes == 11, "an eighth of 92 members")
 
-    fixture.requestSet(5)
-    let written = Stamp(generation: 1, value: 5)
-    var effects = fixture.handle(.copiesWanted(written, .majority, within: .seconds(1), RequestID(2)))
+    var effects = fixture.requestSet(5, waitFor: .majority, within: .seconds(1))
     effects += fixture.advance(by: .milliseconds(100))
     #expect(effects.receiptOutcomes == [.copied])
   }

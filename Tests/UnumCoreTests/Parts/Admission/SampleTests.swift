@@ -332,9 +332,8 @@ struct SampleTests {
 
   @Test func `a wait for all copies includes the presumed members`() {
     var fixture = Self.afterHints().fixture
-    fixture.requestSet(5)
 
-    var effects = fixture.handle(.copiesWanted(Stamp(generation: 1, value: 5), .all, within: .seconds(1), RequestID(2)))
+    var effects = fixture.requestSet(5, waitFor: .all, within: .seconds(1))
     effects += fixture.advance(by: .milliseconds(200))
 
     #expect(effects.receipts.map(\.copies) == [101], "this node, 70 members and 30 newcomers")

@@ -218,7 +218,7 @@ struct BatchSubmitterTests {
   @Test func `just after the start, an operation waits for voters that the node has yet to meet`() {
     var fixture = restartedVoter()
 
-    var effects = fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1)))
+    var effects = fixture.handle(.writeRequested(Write(.add(1)), RequestID(1)))
     #expect(effects.results.isEmpty)
 
     effects = fixture.advance(by: .seconds(2))
@@ -386,8 +386,8 @@ struct BatchSubmitterTests {
     fixture.join([peer])
 
     // The wait ends after 1.5 seconds.
-    var effects = fixture.handle(.operationRequested(ConsensusOperation(.read), RequestID(0)))
-    effects += fixture.handle(.operationRequested(ConsensusOperation(.add(1)), RequestID(1)))
+    var effects = fixture.handle(.readRequested(RequestID(0)))
+    effects += fixture.handle(.writeRequested(Write(.add(1)), RequestID(1)))
     effects += fixture.advance(by: .milliseconds(1400))
     #expect(effects.prepares.isEmpty)
     #expect(effects.results.isEmpty)

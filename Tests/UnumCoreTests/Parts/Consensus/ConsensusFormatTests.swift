@@ -205,7 +205,7 @@ struct ConsensusFormatTests {
       message.stamp.timer = .init(duration: .seconds(1), then: .min)
       message.timeLeft = .seconds(1)
       message.sender.durability = .storing
-      message.sender.stored = .init(generation: 1, hash: 2)
+      message.sender.storedGeneration = 1
       let bytes = Wire.encode(message, cluster: NodeFixture.cluster)
       #expect(bytes.count <= Wire.safePlainSize, "\(body)")
       #expect(bytes.count == Wire.size(of: message), "\(body)")
@@ -350,9 +350,9 @@ struct ConsensusFormatTests {
   func `a voter's record is read back, and stays when only the stamp is written`(votes: VoterRecord) throws {
     var store = DiskFormat(cluster: 1, identityLow: 0xFEED, identityHigh: 2)
     var file = store.image
-    // Each call returns the next block to write, and its offset in the file. The lineage is always `.unknown`.
-    let withVotes = store.next(.initial, .unknown, votes: votes)
-    let stampOnly = store.next(VoterFixture.stamp, .unknown)
+    // Each call returns the next block to write, and its offset in the file.
+    let withVotes = store.next(.initial, votes: votes)
+    let stampOnly = store.next(VoterFixture.stamp)
     let repeated = store.repeatLast(identityLow: 0xFEED, identityHigh: 2)
     let timersAndPadding = 328..<504
 
@@ -364,7 +364,8 @@ struct ConsensusFormatTests {
   }
 
   /// A file without votes, built by hand as the header of `DiskFormat.swift` describes it.
-  private func fileWithoutVotes() -> [UInt8] {
+  /// - Parameter unreadWords: the two words after the stamp, which only version 0.1.0 uses.
+  private func fileWithoutVotes(unreadWords: [UInt64]) -> [UInt8] {
     func littleEndian(_ word: UInt64) -> [UInt8] { word.bigEndianBytes.reversed() }
     func padded(_ bytes: [UInt8], to size: Int) -> [UInt8] { bytes + Array(repeating: 0, count: size - bytes.count) }
     let hashOffset = 504
@@ -376,9 +377,8 @@ struct ConsensusFormatTests {
       0, 2,  // identity
       4,  // sequence number
       3, 45,  // stamp
-      5, 6,  // lineage
     ]
-    let record = padded(words.flatMap(littleEndian), to: hashOffset)
+    let record = padded((words + unreadWords).flatMap(littleEndian), to: hashOffset)
     let hash = SipHash.hash(of: record[...], key: SecretKey(low: 1, high: 2))
     let slot = padded(record + littleEndian(hash), to: slotSize)
     let slots = slot + slot + slot
@@ -386,14 +386,13 @@ struct ConsensusFormatTests {
   }
 
   @Test func `a store that has never voted has a blank record`() throws {
-    let file = fileWithoutVotes()
+    let file = fileWithoutVotes(unreadWords: [5, 6])
     let (store, isDamaged) = try DiskFormat.reading(file, cluster: 1)
 
     #expect(!isDamaged)
     #expect(store.last.stamp == VoterFixture.stamp)
-    #expect(store.last.lineage == Lineage(recent: 5, older: 6))
     // The file's identity is 0. That number marks a vacant seat, so the voter uses 1.
     #expect(store.last.votes == VoterRecord(identity: 1))
-    #expect(store.image == file)
+    #expect(store.image == fileWithoutVotes(unreadWords: [0, 0]))
   }
 }

@@ -11,7 +11,7 @@ extension Harness {
     let logStart = log.count
     for (number, name) in names.enumerated() {
       let uniqueID = RequestID(UInt64(logStart + number))
-      handle(name, .operationRequested(ConsensusOperation(.add(1)), uniqueID))
+      handle(name, .writeRequested(Write(.add(1)), uniqueID))
     }
     let didComplete = run(atMost: .seconds(3)) { $0.effects(since: logStart).results.count == names.count }
     #expect(didComplete)
@@ -139,7 +139,7 @@ struct VotingClusterTests {
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(1))
     for (number, name) in ["a", "b", "c", "f"].enumerated() {
-      harness.handle(name, .operationRequested(ConsensusOperation(.read), RequestID(UInt64(number))))
+      harness.handle(name, .readRequested(RequestID(UInt64(number))))
     }
     harness.run(.seconds(5))
     let effects = harness.effects(since: logStart)

@@ -51,7 +51,7 @@ struct DeadMemberNotifierTests {
     let effects = fixture.advance(by: .seconds(2))
 
     let target = NotifyTarget(dead, http: dead.with(port: 8080), asksForAddress: true)
-    #expect(effects.contains(.notify(target, fixture.node.stamp, fixture.node.replica.register.lineage)))
+    #expect(effects.contains(.notify(target, fixture.node.stamp)))
   }
 
   /// A web server states no address. Another node states its own, as does the member after a restart at another port.

@@ -65,19 +65,6 @@ struct DirectMailTests {
     #expect(repeats.sent(.directMail).isEmpty)
   }
 
-  @Test func `a write is also mailed to a member that holds a lesser twin`() {
-    var fixture = Self.fixture { $0.hasDisk = true }
-    fixture.responding = []
-    fixture.requestSet(7)
-    let lesserTwin = fixture.node.replica.register.latest.twin(tagDifference: -1)
-    fixture.receive(from: Peer(3).holding(lesserTwin))
-
-    var effects = fixture.handle(.stored)
-    effects += fixture.advance(by: .milliseconds(5))
-
-    #expect(Set(effects.sent(.directMail).map(\.to)) == Set(Self.others.map(\.address)))
-  }
-
   @Test func `without repeats, a write goes by fan-out`() {
     var fixture = Self.fixture { $0.pushes = [.zero] }
     let sent = Self.write(7, to: &fixture)
@@ -213,13 +200,13 @@ struct DirectMailTests {
     #expect(sent.map(\.message.stamp.value) == Array(repeating: 8, count: 8))
   }
 
-  @Test(arguments: [(generation: UInt64(1), mailCount: 8), (generation: 9, mailCount: 0)])
-  func `a member's stamp cancels waiting mail only if the stamp is newer`(generation: UInt64, mailCount: Int) {
+  @Test(arguments: [(offset: Duration.seconds(-1), mailCount: 8), (offset: .zero, mailCount: 0)])
+  func `a member's stamp cancels waiting mail only if the stamp is newer`(offset: Duration, mailCount: Int) {
     var fixture = Self.fixtureWithoutTokens()
     Self.write(7, to: &fixture)
     fixture.advance(by: .milliseconds(2))
     var peer = Peer(3)
-    peer.stamp = Stamp(generation: generation, value: 1)
+    peer.stamp = fixture.stamp(1, in: offset)
 
     fixture.receive(.gossip, from: peer)
     let sent = fixture.advance(by: .milliseconds(8)).sent(.directMail)
@@ -255,7 +242,7 @@ struct DirectMailTests {
 
     // The next round has to wait a millisecond, and meanwhile a member shows that it holds the new stamp.
     fixture.requestSet(8, id: 2)
-    let peer = Peer(3).holding(fixture.currentWrite)
+    let peer = Peer(3).holding(fixture.node.stamp)
     fixture.receive(from: peer)
     let sent = fixture.advance(by: .milliseconds(1)).sent(.directMail)
 
@@ -290,20 +277,36 @@ struct DirectMailTests {
     #expect(pushTimes.count == 4)
   }
 
-  @Test func `outdated gossip draws a reply, but direct mail only if it is over two generations behind`() {
+  /// In a stream of writes on several nodes, mail is often a little behind, and its sender is about to get ours.
+  @Test(arguments: [
+    (body: Message.Body.gossip, microsecondsBehind: 1, replies: 1),
+    (body: .directMail, microsecondsBehind: 1, replies: 0),
+    (body: .directMail, microsecondsBehind: 100_000, replies: 0),
+    (body: .directMail, microsecondsBehind: 100_001, replies: 1),
+  ])
+  func `outdated gossip draws a reply, but direct mail only if it is over 100 ms behind`(
+    body: Message.Body, microsecondsBehind: Int, replies: Int
+  ) {
     var fixture = Self.fixture()
-    for value: Int64 in 1...2 { Self.write(value, to: &fixture) }
+    let outdated = fixture.stamp(0, in: .microseconds(-microsecondsBehind))
+    Self.write(1, to: &fixture)
     fixture.advance(by: .seconds(2))
 
-    // Peer 4 always sends generation 0, and the node is at generation 2.
-    let afterGossip = fixture.receive(.gossip, from: Peer(4))
-    #expect(afterGossip.sent(.gossip).count == 1)
+    let effects = fixture.receive(body, from: Peer(4).holding(outdated))
 
-    let afterMail = fixture.receive(.directMail, from: Peer(4))
-    #expect(afterMail.sent(.gossip).isEmpty)
+    #expect(effects.sent(.gossip).count == replies)
+  }
 
-    Self.write(3, to: &fixture)
-    let afterOlderMail = fixture.receive(.directMail, from: Peer(4))
-    #expect(afterOlderMail.sent(.gossip).count == 1)
+  @Test(arguments: [(generationsBehind: 2, replies: 0), (generationsBehind: 3, replies: 1)] as [(UInt64, Int)])
+  func `with voters, direct mail draws a reply if it is over two generations behind`(
+    generationsBehind: UInt64, replies: Int
+  ) {
+    var voter = VoterFixture.seated()
+    voter.advance(by: .seconds(2))
+    let outdated = Stamp(generation: VoterFixture.stamp.generation - generationsBehind, value: 0)
+
+    let effects = voter.fixture.receive(.directMail, from: Peer(1).holding(outdated))
+
+    #expect(effects.sent(.gossip).count == replies)
   }
 }

@@ -11,16 +11,17 @@ struct NotifyTickerTests {
     var fixture = NodeFixture()
     fixture.join(Peer.numbered(1...5))
     fixture.advance(by: .seconds(2))
+    let written = fixture.stamp(7)
     fixture.requestSet(7)
 
     var notifies: [(at: Int, target: NotifyTarget, stamp: Stamp)] = []
     for (time, effect) in fixture.timeline(.seconds(6)) {
-      if case .notify(let target, let stamp, _) = effect { notifies.append((time, target, stamp)) }
+      if case .notify(let target, let stamp) = effect { notifies.append((time, target, stamp)) }
     }
 
     #expect(notifies.count == 6, "three rounds, each to two members")
     #expect(Set(notifies.map(\.at)).count == 3)
-    #expect(notifies.allSatisfy { $0.stamp == Stamp(generation: 1, value: 7) })
+    #expect(notifies.allSatisfy { $0.stamp == written })
     for target in notifies.map(\.target) {
       #expect(target == NotifyTarget(target.member, http: target.member.with(port: 8080), asksForAddress: false))
     }

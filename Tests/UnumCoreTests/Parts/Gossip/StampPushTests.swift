@@ -37,7 +37,7 @@ struct StampPushTests {
     let first = fixture.requestSet(7)
     #expect(first.sent(.gossip).count == 4)
     #expect(Set(first.sent(.gossip).map(\.to)).count == 4)
-    #expect(first.sent.allSatisfy { $0.message.stamp == Stamp(generation: 1, value: 7) })
+    #expect(first.sent.allSatisfy { $0.message.stamp == fixture.stamp(7) })
 
     let repeatTimes = Self.pushTimes(&fixture, within: .milliseconds(300))
     #expect(repeatTimes == [10, 10, 10, 10, 30, 30, 30, 30])
@@ -227,11 +227,11 @@ struct StampPushTests {
     fixture.responding = []
     fixture.requestSet(7)
 
-    for peer in Self.others.dropLast(2) { fixture.receive(from: peer.holding(fixture.currentWrite)) }
+    for peer in Self.others.dropLast(2) { fixture.receive(from: peer.holding(fixture.node.stamp)) }
     let pushed = fixture.advance(by: .milliseconds(10)).sent(.gossip).map(\.to)
     #expect(Set(pushed) == Set(Self.others.suffix(2).map(\.address)))
 
-    for peer in Self.others { fixture.receive(from: peer.holding(fixture.currentWrite)) }
+    for peer in Self.others { fixture.receive(from: peer.holding(fixture.node.stamp)) }
     let lastRound = fixture.advance(by: .milliseconds(25))
     #expect(lastRound.sent(.gossip).isEmpty)
   }
@@ -247,7 +247,8 @@ struct StampPushTests {
     sent += fixture.advance(by: .milliseconds(1)).sent(.gossip)
 
     #expect(sent.count == 8, "one round for the first write, and one for the last")
-    #expect(sent.suffix(4).allSatisfy { $0.message.stamp == Stamp(generation: 10, value: 9) })
+    #expect(sent.suffix(4).allSatisfy { $0.message.stamp == fixture.node.stamp })
+    #expect(fixture.node.stamp.value == 9)
   }
 
   @Test func `a storm of writes costs eight hundred pushes a second and never delays the results`() {
@@ -294,7 +295,7 @@ struct StampPushTests {
     let afterOlderStamp = fixture.receive(from: peer)
     #expect(afterOlderStamp.sent(.gossip).map(\.to) == [peer.address])
 
-    let afterSameStamp = fixture.receive(from: peer.holding(fixture.currentWrite))
+    let afterSameStamp = fixture.receive(from: peer.holding(fixture.node.stamp))
     #expect(afterSameStamp.sent(.gossip).isEmpty)
   }
 

@@ -98,7 +98,7 @@ struct GracefulLeaveTests {
 
     let effects = fixture.handle(.leaveRequested)
 
-    #expect(effects.sent(.ping).allSatisfy { $0.message.stamp == Stamp(generation: 1, value: 9) })
+    #expect(effects.sent(.ping).allSatisfy { $0.message.stamp == fixture.stamp(9) })
     #expect(effects.sent.allSatisfy { !$0.message.sender.isAuthoritative })
     #expect(fixture.status.state.isLeaving)
   }

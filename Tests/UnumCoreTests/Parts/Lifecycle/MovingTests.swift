@@ -88,6 +88,7 @@ struct MovingTests {
 
     harness.link(["c"], ["a", "b"], isCut: true)
     harness.set("c", 7)
+    let written = Stamp(generation: NodeFixture.wall + UInt64(harness.time), value: 7)
     harness.run(.milliseconds(100))
     harness.handle("c", .moved(to: Self.newIdentity))
     harness.link(["c"], ["a", "b"], isCut: false)
@@ -97,7 +98,7 @@ struct MovingTests {
     for name in ["a", "b", "c"] {
       let active = harness.status(on: name).members.filter { $0.status == .alive }.map(\.address)
       #expect(active == [Harness.address("a"), Harness.address("b"), Self.newIdentity.address])
-      #expect(harness[name].stamp == Stamp(generation: 1, value: 7))
+      #expect(harness[name].stamp == written)
       #expect(harness[name].state == .ready(.synchronised))
     }
     // This is the entry for the old address of c.

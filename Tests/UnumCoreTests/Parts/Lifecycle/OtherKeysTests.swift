@@ -53,7 +53,7 @@ struct OtherKeysTests {
     #expect(fixture.node.state == .ready(.cutOff))
 
     let write = fixture.requestSet(1)
-    #expect(write.results == [.done(Stamp(generation: 1, value: 1))])
+    #expect(write.results == [.done(fixture.stamp(1))])
   }
 
   /// For example, one of many nodes has a wrong key, or somebody forges the address of a seed that is down.

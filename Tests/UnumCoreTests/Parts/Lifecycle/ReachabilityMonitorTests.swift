@@ -107,7 +107,7 @@ struct ReachabilityMonitorTests {
 
     fixture.receivePing(from: Peer(1))
     let accepted = fixture.requestSet(6, id: 2)
-    #expect(accepted.results == [.done(Stamp(generation: 1, value: 6))])
+    #expect(accepted.results == [.done(fixture.stamp(6))])
   }
 
   @Test func `a member's ping clears the address problem at once, and the node reports that`() {
@@ -147,7 +147,7 @@ struct ReachabilityMonitorTests {
     #expect(fixture.status.state.addressComplaint?.problem == nil)
 
     let write = fixture.requestSet(6)
-    #expect(write.results == [.done(Stamp(generation: 1, value: 6))])
+    #expect(write.results == [.done(fixture.stamp(6))])
   }
 
   @Test func `an address problem ends half a minute after the last notice`() throws {
@@ -400,7 +400,7 @@ struct ReachabilityMonitorTests {
     fixture.join([startingPeer])
     Self.refuseJoins(&fixture, for: .seconds(10), by: startingPeer)
 
-    let effects = fixture.handle(.writeRequested(.set(1), RequestID(1), isForced: true))
+    let effects = fixture.request(Write(.set(1), isForced: true))
 
     #expect(effects.results == [.notReady(.unreachable(.unreachable, by: startingPeer.address))])
   }

@@ -100,7 +100,9 @@ struct ReadinessGateTests {
     harness.run(.seconds(2))
     harness.start("b", seeds: ["a"])
     harness.run(.seconds(2))
-    for value in 1...5 { harness.set("b", Int64(value)) }
+    // The stamp is ahead of the clock, so a write that has not seen it would lose.
+    let ahead = Stamp(generation: NodeFixture.wall + 60_000_000, value: 5)
+    harness.handle("b", .notified(ahead, by: "a client", RequestID(100)))
     harness.run(.seconds(1))
     harness.crash("a")
     harness.run(.seconds(5))
@@ -112,8 +114,8 @@ struct ReadinessGateTests {
     let log = harness.run(.seconds(5))
 
     let results = log.filter { $0.name == "c" }.map(\.effect).results
-    #expect(results == [.done(Stamp(generation: 6, value: 77))])
-    for name in ["a", "b", "c"] { #expect(harness[name].stamp == Stamp(generation: 6, value: 77)) }
+    #expect(results == [.done(harness["c"].stamp)])
+    for name in ["a", "b", "c"] { #expect(harness[name].stamp.value == 77) }
   }
 
   /// A load balancer's address may lead to this node now, and to the cluster next time.
@@ -314,9 +316,10 @@ struct ReadinessGateTests {
     #expect(secondWrite.results.isEmpty)
 
     var peer = Self.seed
-    peer.stamp = Stamp(generation: 1_000, value: 1)
+    peer.stamp = fixture.stamp(1, in: .seconds(60))
     let effects = fixture.join([peer])
-    let stamps = [Stamp(generation: 1_001, value: 7), Stamp(generation: 1_002, value: 8)]
+    let ahead = peer.stamp.generation
+    let stamps = [Stamp(generation: ahead + 1, value: 7), Stamp(generation: ahead + 2, value: 8)]
     #expect(effects.results == stamps.map { .done($0) })
     #expect(effects.published == [peer.stamp] + stamps)
   }
@@ -331,10 +334,10 @@ struct ReadinessGateTests {
     #expect(beforeDeadline.results.isEmpty)
 
     let atDeadline = fixture.advance(by: .milliseconds(1))
-    #expect(atDeadline.results == [.done(Stamp(generation: 1, value: 7))])
+    #expect(atDeadline.results == [.done(fixture.stamp(7))])
 
     let laterWrite = fixture.requestSet(8, id: 2)
-    #expect(laterWrite.results == [.done(Stamp(generation: 2, value: 8))])
+    #expect(laterWrite.results == [.done(fixture.stamp(8, in: .microseconds(1)))])
   }
 
   @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
@@ -367,13 +370,14 @@ struct ReadinessGateTests {
   @Test func `a notify never waits, and a write that waits goes on top of it`() {
     var fixture = Self.fixture(seeds: 0)
     fixture.requestSet(7)
-    let stamp = Stamp(generation: 5, value: 5)
+    let stamp = fixture.stamp(5, in: .seconds(60))
 
     let afterNotify = fixture.handle(.notified(stamp, by: "a client", RequestID(2)))
     #expect(afterNotify.results == [.done(stamp)])
 
     let afterWait = fixture.advance(by: .seconds(2))
-    #expect(afterWait.results == [.done(Stamp(generation: 6, value: 7))])
+    let halfTheWait = UInt64(Settings().firstStampTimeout.microseconds / 2)
+    #expect(afterWait.results == [.done(Stamp(generation: stamp.generation + 1 + halfTheWait, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {

@@ -1,7 +1,7 @@
 // How much clock skew a node tolerates, and how it recovers from more.
 //
-// A node refuses generations above a *ceiling*: its clock in microseconds, plus a day for a notify (a stamp from
-// outside the cluster), or plus about two years for a member. If the clock steps back so far that the node's own stamp
+// A node refuses generations above a *ceiling*: its clock in microseconds, plus 25 years for a notify (a stamp from
+// outside the cluster), or plus 50 years for a member. If the clock steps back so far that the node's own stamp
 // is above the members' ceiling, the node *gives up* (retracts) that stamp. An incarnation begins as the wall-clock
 // time of a member's start, so it shows that member's clock.
 
@@ -39,16 +39,16 @@ struct ClocksTests {
   }
 
   @Test func `a node that was years ahead accepts writes as soon as its clock is corrected`() {
-    var fixture = nodeAhead(years: 3)
+    var fixture = nodeAhead(years: 26)
     let futureStamp = fixture.node.stamp
     fixture.correctClock()
 
     var effects = fixture.handle(.setRequested(5, RequestID(2)))
-    // A node without members keeps the value, and restarts its generations at 1.
+    // A node without members keeps the value, and gives it generation 1.
     #expect(effects.contains(.retract(Stamp(generation: 1, value: 666))))
     #expect(effects.reports.contains(.stampGivenUp(futureStamp, for: Stamp(generation: 1, value: 666))))
-    #expect(effects.results == [.done(Stamp(generation: 2, value: 5))])
-    #expect(fixture.status.stamp == Stamp(generation: 2, value: 5))
+    #expect(effects.results == [.done(fixture.stamp(5))])
+    #expect(fixture.status.stamp == fixture.stamp(5))
     #expect(fixture.status.retractions == 1)
 
     effects = fixture.advance(by: .seconds(10))
@@ -56,8 +56,8 @@ struct ClocksTests {
   }
 
   @Test func `a timed write still ends after a clock correction resets its generation`() {
-    var fixture = nodeAhead(years: 3)
-    _ = fixture.handle(.writeRequested(.setTimed(5, for: .seconds(2), then: 9), RequestID(2)))
+    var fixture = nodeAhead(years: 26)
+    fixture.request(Write(.setTimed(5, for: .seconds(2), then: 9)))
 
     fixture.correctClock()
     fixture.advance(by: .seconds(5))
@@ -69,7 +69,7 @@ struct ClocksTests {
   @Test func `a member's timed stamp ends on a node that gave up its own for it`() {
     var member = Peer(1)
     member.stamp = .timed(generation: 7, value: 70, seconds: 10, then: 9)
-    var fixture = nodeAhead(years: 3, knowing: [member])
+    var fixture = nodeAhead(years: 26, knowing: [member])
 
     fixture.correctClock()
     _ = fixture.handle(.timePassed)
@@ -82,7 +82,7 @@ struct ClocksTests {
   @Test func `a node whose clock is corrected adopts the members' stamp, and sends none that they refuse`() {
     var member = Peer(1)
     member.stamp = Stamp(generation: 7, value: 70)
-    var fixture = nodeAhead(years: 3, knowing: [member])
+    var fixture = nodeAhead(years: 26, knowing: [member])
     // Another member's clock is ahead too, and it holds an even greater stamp.
     var skewedMember = Peer(2)
     skewedMember.stamp = Stamp(generation: fixture.node.stamp.generation + 5, value: 1)
@@ -111,7 +111,7 @@ struct ClocksTests {
   @Test func `after a node gives up its stamp, members count as unheard and no clock counts as ahead`() {
     var member = Peer(1)
     member.stamp = Stamp(generation: 7, value: 70)
-    var fixture = nodeAhead(years: 3, knowing: [member])
+    var fixture = nodeAhead(years: 26, knowing: [member])
     fixture.advance(by: .milliseconds(5))
     var behind = Peer(2)
     behind.stamp = Stamp(generation: 6, value: 60)
@@ -132,7 +132,7 @@ struct ClocksTests {
   @Test func `a write that was given up is not reported as lost when others write later`() {
     var member = Peer(1)
     member.stamp = Stamp(generation: 7, value: 70)
-    var fixture = nodeAhead(years: 3, knowing: [member])
+    var fixture = nodeAhead(years: 26, knowing: [member])
     _ = fixture.handle(.setRequested(5, RequestID(2)))
 
     fixture.correctClock()
@@ -158,12 +158,14 @@ struct ClocksTests {
     #expect(skews.allSatisfy { (days(329)..<days(331)).contains($0) })
   }
 
-  @Test(arguments: [1, 2] as [UInt64])
+  @Test(arguments: [1, 25] as [UInt64])
   func `a stamp accepted within the tolerance stays, and later writes go on top of it`(years: UInt64) {
-    // The tolerance is two years: a clock may step from a year ahead to a year behind.
+    // The tolerance is the distance between the two ceilings, 25 years.
     var fixture = nodeAhead(years: years)
     let futureStamp = fixture.node.stamp
     fixture.correctClock()
+    // At the limit the stamp is at the members' ceiling, which has to rise before the next generation fits.
+    fixture.skipTime(.microseconds(1))
 
     let effects = fixture.handle(.setRequested(5, RequestID(2)))
 
@@ -241,7 +243,7 @@ struct ClocksTests {
   @Test func `a node that gives up its stamp adopts a member's, even if that member is first in its list`() {
     var member = Peer(1)
     member.stamp = Stamp(generation: 7, value: 70)
-    var fixture = nodeAhead(years: 3, at: Peer(9).address, knowing: [member])
+    var fixture = nodeAhead(years: 26, at: Peer(9).address, knowing: [member])
 
     fixture.correctClock()
     _ = fixture.handle(.timePassed)

@@ -9,20 +9,14 @@ import Testing
 
 @testable import UnumCore
 
-/// The stamp that these tests wait for: a node's first write, of the value 5.
-private let written = Stamp(generation: 1, value: 5)
+/// The stamp that most of these tests wait for: the write of 5 on a node that has just settled.
+private let written = Stamp(generation: NodeFixture.wall + 2_000_000, value: 5)
 
 extension NodeFixture {
-  /// A client begins to wait for copies of `written`.
+  /// A client writes 5, and waits for copies.
   @discardableResult
-  fileprivate mutating func waitForCopies(_ goal: CopyGoal, within timeout: Duration, request: UInt64 = 2) -> [Effect] {
-    handle(.copiesWanted(written, goal, within: timeout, RequestID(request)))
-  }
-
-  /// A client writes `written`, and begins to wait for its copies.
-  @discardableResult
-  fileprivate mutating func writeAndWait(for goal: CopyGoal, within timeout: Duration) -> [Effect] {
-    handle(.setRequested(written.value, RequestID(1))) + waitForCopies(goal, within: timeout)
+  fileprivate mutating func writeAndWait(for goal: CopyGoal, within timeout: Duration, id: UInt64 = 1) -> [Effect] {
+    requestSet(written.value, waitFor: goal, within: timeout, id: id)
   }
 
   /// A peer sends a datagram which says that it holds `stamp`, and whether its disk has it.
@@ -31,8 +25,7 @@ extension NodeFixture {
     _ body: Message.Body = .gossip, from peer: Peer, holding stamp: Stamp, _ durability: DurabilityState,
     nonce: UInt64 = 0, rumours: [Record] = []
   ) -> [Effect] {
-    var message = peer.message(body, nonce: nonce, rumours: rumours)
-    message.holdFixturesWrite(stamp)
+    var message = peer.holding(stamp).message(body, nonce: nonce, rumours: rumours)
     message.sender.durability = durability
     return receive(message: message)
   }
@@ -111,26 +104,13 @@ struct CopyWaitsTests {
     #expect(!effects.reports.contains(warning))
   }
 
-  @Test func `without a size no majority is reached`() throws {
-    var fixture = NodeFixture.settled(peers: 2)
-
-    fixture.writeAndWait(for: .majority, within: .seconds(1))
-    let effects = fixture.advance(by: .seconds(1))
-
-    let receipt = try #require(effects.receipts.first)
-    #expect(receipt.outcome == .tooFewCopies)
-    #expect(receipt.copies == 3)
-  }
-
   /// Neither the 8 ms between rounds of pings nor the limit on unacknowledged pings may delay a write.
   @Test func `each of many consecutive writes gets its copies within 4 ms`() throws {
     var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
     var slowest = Duration.zero
 
     for number: UInt64 in 1...200 {
-      _ = fixture.handle(.setRequested(5, RequestID(number)))
-      var effects = fixture.handle(
-        .copiesWanted(Stamp(generation: number, value: 5), .all, within: .seconds(2), RequestID(number)))
+      var effects = fixture.writeAndWait(for: .all, within: .seconds(2), id: number)
       let deadline = fixture.elapsed + .milliseconds(10)
       while effects.receipts.isEmpty, fixture.elapsed < deadline { effects += fixture.advance(by: .milliseconds(1)) }
       let receipt = try #require(effects.receipts.first)
@@ -142,7 +122,6 @@ struct CopyWaitsTests {
 
   @Test func `members that died or left do not count, and the missing ones are named if the goal needs them`() throws {
     var fixture = NodeFixture.settled(peers: 4) { $0.size = 3 }
-    _ = fixture.handle(.setRequested(5, RequestID(1)))
     fixture.advance(by: .seconds(2))
     // p2 leaves, and p3 and p4 die. The cluster still had its size without p2, so p2 is not missing.
     fixture.responding.removeLast(3)
@@ -153,7 +132,7 @@ struct CopyWaitsTests {
       (.majority, 2, []), (.all, 3, ["p3", "p4"]),
     ]
     for (goal, needed, missing) in cases {
-      var effects = fixture.waitForCopies(goal, within: .milliseconds(100))
+      var effects = fixture.writeAndWait(for: goal, within: .milliseconds(100))
       effects += fixture.advance(by: .milliseconds(100))
       let receipt = try #require(effects.receipts.first)
       #expect(receipt.copies == 2)
@@ -235,8 +214,7 @@ struct CopyWaitsTests {
     // p1 falls silent, and p9 appears. They may be the same node.
     fixture.responding = []
     var effects = fixture.join([Peer(9)])
-    effects += fixture.waitForCopies(.count(3), within: .milliseconds(100), request: 3)
-    effects += fixture.advance(by: .milliseconds(100))
+    effects += fixture.advance(by: .milliseconds(200))
 
     let receipt = try #require(effects.receipts.first)
     #expect(fixture.member(Peer(1))?.convergence == .current)
@@ -290,7 +268,7 @@ struct CopyWaitsTests {
     fixture.advance(by: .seconds(5))
     fixture.writeAndWait(for: .all, within: .seconds(1))
 
-    fixture.receive(from: Peer(2).holding(fixture.currentWrite))
+    fixture.receive(from: Peer(2).holding(fixture.node.stamp))
     let effects = fixture.advance(by: .milliseconds(100))
 
     #expect(effects.receipts.map(\.copies) == [4])
@@ -346,9 +324,8 @@ struct CopyWaitsTests {
   @Test func `a client that waits in vain holds up no other`() throws {
     var fixture = startWait(.count(9), responding: 4, within: .seconds(300)).fixture
     fixture.advance(by: .seconds(1))
-    _ = fixture.handle(.setRequested(6, RequestID(3)))
 
-    var effects = fixture.handle(.copiesWanted(Stamp(generation: 2, value: 6), .all, within: .seconds(2), RequestID(4)))
+    var effects = fixture.requestSet(6, waitFor: .all, within: .seconds(2), id: 2)
     effects += fixture.advance(by: .milliseconds(50))
 
     #expect(effects.receiptOutcomes.first == .copied)
@@ -358,11 +335,11 @@ struct CopyWaitsTests {
     var (receipts, fixture) = startWait(.all, responding: 1, within: .seconds(300))
     #expect(receipts.isEmpty)
 
-    receipts = fixture.handle(.copiesUnwanted(RequestID(2))).receipts
+    receipts = fixture.handle(.copiesUnwanted(RequestID(1))).receipts
     #expect(receipts.count == 1)
     #expect(fixture.node.replica.copies.isEmpty)
 
-    let effects = fixture.handle(.copiesUnwanted(RequestID(2)))
+    let effects = fixture.handle(.copiesUnwanted(RequestID(1)))
     #expect(effects.results.isEmpty)
   }
 
@@ -387,10 +364,9 @@ struct CopyWaitsTests {
     func pings(clients: UInt64) -> Int {
       var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
       fixture.responding = []
-      _ = fixture.handle(.setRequested(5, RequestID(1)))
       var effects: [Effect] = []
       for client in 0..<clients {
-        effects += fixture.waitForCopies(.all, within: .seconds(1), request: client + 2)
+        effects += fixture.writeAndWait(for: .all, within: .seconds(1), id: client)
       }
       effects += fixture.advance(by: .milliseconds(300))
       return effects.sent(.ping).count
@@ -399,17 +375,6 @@ struct CopyWaitsTests {
 
     #expect((4..<200).contains(pingsForOne), "four pings a round, and at most one round every 8 ms")
     #expect(pings(clients: 1000) == pingsForOne)
-  }
-
-  @Test func `the number of waiting clients is limited`() {
-    var fixture = NodeFixture.settled(peers: 1) { $0.maximumCopyWaits = 1 }
-    fixture.responding = []
-
-    var effects = fixture.handle(.copiesWanted(Stamp(generation: 9, value: 5), .all, within: .seconds(1), RequestID(1)))
-    #expect(effects.results.isEmpty)
-
-    effects = fixture.handle(.copiesWanted(Stamp(generation: 9, value: 5), .all, within: .seconds(1), RequestID(2)))
-    #expect(effects.results == [.overloaded])
   }
 
   /// A node with one peer, which is silent, and a client that waits for it.
@@ -483,17 +448,15 @@ struct CopyWaitsTests {
   @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() {
     var fixture = waiting(.all)
     for request: UInt64 in 3...10 { _ = fixture.handle(.setRequested(5, RequestID(request))) }
-    var message = Peer(1).message(.gossip)
-    message.holdFixturesWrite(fixture.node.stamp)
+    var message = Peer(1).holding(fixture.node.stamp, age: .known(.zero)).message(.gossip)
     message.sender.durability = .storing
-    let later = TagSource.fixture.tagged(Stamp(generation: 2, value: 5))
 
     // The datagram does not say which value is on the disk, so the write's own generation is not enough.
-    message.sender.stored = .init(generation: 1, hash: Lineage.hash(of: TagSource.fixture.tagged(written)))
+    message.sender.storedGeneration = written.generation
     var effects = fixture.receive(message: message)
     #expect(effects.receipts.isEmpty)
 
-    message.sender.stored = .init(generation: 2, hash: Lineage.hash(of: later))
+    message.sender.storedGeneration = written.generation + 1
     effects = fixture.receive(message: message)
     #expect(!effects.receipts.isEmpty)
   }

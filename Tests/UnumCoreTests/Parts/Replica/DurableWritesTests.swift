@@ -7,10 +7,8 @@ import Testing
 
 @testable import UnumCore
 
-extension [Effect] {
-  /// The stamps that the node hands to its disk.
-  fileprivate var stampsToStore: [Stamp] { compactMap { if case .store(let stamp, _, _) = $0 { stamp } else { nil } } }
-}
+/// The generation of the first write of a node that has just settled.
+private let first = NodeFixture.wall + 2_000_000
 
 struct DurableWritesTests {
   private func nodeWithDisk() -> NodeFixture { NodeFixture.settled(peers: 2) { $0.hasDisk = true } }
@@ -19,7 +17,7 @@ struct DurableWritesTests {
     var fixture = nodeWithDisk()
 
     let afterRequest = fixture.handle(.setRequested(5, RequestID(1)))
-    #expect(afterRequest.stampsToStore == [Stamp(generation: 1, value: 5)])
+    #expect(afterRequest.stampsToStore == [Stamp(generation: first, value: 5)])
     #expect(afterRequest.results.isEmpty)
     #expect(afterRequest.published.isEmpty)
     #expect(afterRequest.sent.isEmpty)
@@ -30,10 +28,10 @@ struct DurableWritesTests {
     #expect(fixture.node.stamp == .initial)
 
     let afterSync = fixture.handle(.stored)
-    #expect(afterSync.published == [Stamp(generation: 1, value: 5)])
-    #expect(afterSync.results == [.done(Stamp(generation: 1, value: 5))])
+    #expect(afterSync.published == [Stamp(generation: first, value: 5)])
+    #expect(afterSync.results == [.done(Stamp(generation: first, value: 5))])
 
-    let withNewStamp = afterSync.sent.filter { $0.message.stamp == Stamp(generation: 1, value: 5) }
+    let withNewStamp = afterSync.sent.filter { $0.message.stamp == Stamp(generation: first, value: 5) }
     #expect(withNewStamp.contains { $0.message.sender.durability == .stored })
   }
 
@@ -45,14 +43,14 @@ struct DurableWritesTests {
       #expect(effects.stampsToStore.isEmpty)
     }
 
-    let first = fixture.handle(.stored)
-    #expect(first.results == [.done(Stamp(generation: 1, value: 1))])
-    #expect(first.stampsToStore == [Stamp(generation: 5, value: 5)])
+    let firstSync = fixture.handle(.stored)
+    #expect(firstSync.results == [.done(Stamp(generation: first, value: 1))])
+    #expect(firstSync.stampsToStore == [Stamp(generation: first + 4, value: 5)])
 
-    let second = fixture.handle(.stored)
-    #expect(second.results == (2...5).map { .done(Stamp(generation: $0, value: Int64($0))) })
-    #expect(second.published == [Stamp(generation: 5, value: 5)])
-    #expect(second.stampsToStore.isEmpty)
+    let secondSync = fixture.handle(.stored)
+    #expect(secondSync.results == (2...5).map { .done(Stamp(generation: first + $0 - 1, value: Int64($0))) })
+    #expect(secondSync.published == [Stamp(generation: first + 4, value: 5)])
+    #expect(secondSync.stampsToStore.isEmpty)
     #expect(fixture.status.sets == 5)
   }
 
@@ -76,49 +74,50 @@ struct DurableWritesTests {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
 
-    let onTopOfInitial = Lineage.unknown.child(of: .initial, tag: 1)
-    let winner = fixture.handle(.notified(Stamp(generation: 1, value: 8), onTopOfInitial, by: "other", RequestID(2)))
-    #expect(winner.published == [Stamp(generation: 1, value: 8)])
+    let winner = fixture.receiveGossip(Stamp(generation: first, value: 8), age: .known(.seconds(1)))
+    #expect(winner.published == [Stamp(generation: first, value: 8)])
     #expect(fixture.status.overwrittenWrites == 0, "the disk may still refuse it")
 
     let afterSync = fixture.handle(.stored)
     #expect(
-      afterSync.reports == [.writeOverwritten(Stamp(generation: 1, value: 5), by: Stamp(generation: 1, value: 8))])
+      afterSync.reports == [
+        .writeOverwritten(Stamp(generation: first, value: 5), by: Stamp(generation: first, value: 8))
+      ])
     #expect(fixture.status.overwrittenWrites == 1)
-    #expect(afterSync.results == [.done(Stamp(generation: 1, value: 5))])
+    #expect(afterSync.results == [.done(Stamp(generation: first, value: 5))])
     #expect(afterSync.published.isEmpty)
-    #expect(afterSync.stampsToStore == [Stamp(generation: 1, value: 8)])
-    #expect(fixture.node.stamp == Stamp(generation: 1, value: 8))
+    #expect(afterSync.stampsToStore == [Stamp(generation: first, value: 8)])
+    #expect(fixture.node.stamp == Stamp(generation: first, value: 8))
   }
 
   @Test func `the next write goes on top of a stamp that arrived meanwhile`() {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
-    _ = fixture.handle(.notified(Stamp(generation: 100, value: 9), by: "other", RequestID(2)))
+    _ = fixture.handle(.notified(Stamp(generation: first + 100, value: 9), by: "other", RequestID(2)))
     _ = fixture.handle(.setRequested(7, RequestID(3)))
 
     let effects = fixture.handle(.stored)
-    #expect(effects.results == [.done(Stamp(generation: 1, value: 5))])
+    #expect(effects.results == [.done(Stamp(generation: first, value: 5))])
 
     let afterSync = fixture.handle(.stored)
-    #expect(afterSync.results == [.done(Stamp(generation: 101, value: 7))])
-    #expect(afterSync.published == [Stamp(generation: 101, value: 7)])
+    #expect(afterSync.results == [.done(Stamp(generation: first + 101, value: 7))])
+    #expect(afterSync.published == [Stamp(generation: first + 101, value: 7)])
   }
 
   @Test func `a write wins over a smaller one that came meanwhile`() {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
 
-    var effects = fixture.handle(.notified(Stamp(generation: 1, value: 3), by: "other", RequestID(2)))
-    #expect(effects.published == [Stamp(generation: 1, value: 3)])
+    var effects = fixture.handle(.notified(Stamp(generation: first, value: 3), by: "other", RequestID(2)))
+    #expect(effects.published == [Stamp(generation: first, value: 3)])
 
     effects = fixture.handle(.stored)
-    #expect(effects.published == [Stamp(generation: 1, value: 5)])
+    #expect(effects.published == [Stamp(generation: first, value: 5)])
     #expect(fixture.status.overwrittenWrites == 0)
     #expect(fixture.status.unknownWrites == 0)
   }
 
-  /// The other stamp beats our first write. But our second write builds on the first, and wins if the disk stores it.
+  /// The other stamp beats our first write. But our second write is greater still, and wins if the disk stores it.
   @Test(
     arguments: [
       (syncResult: Event.stored, overwritten: 0, value: 2),
@@ -132,7 +131,7 @@ struct DurableWritesTests {
     _ = fixture.handle(.stored)
     _ = fixture.handle(.setRequested(2, RequestID(2)))
 
-    _ = fixture.handle(.notified(Stamp(generation: 1, value: 9), by: "other", RequestID(3)))
+    fixture.receiveGossip(Stamp(generation: first, value: 9), age: .known(.seconds(1)))
     #expect(fixture.status.overwrittenWrites == 0)
 
     _ = fixture.handle(syncResult)
@@ -168,7 +167,7 @@ struct DurableWritesTests {
     #expect(fixture.status.overwrittenWrites == 0)
 
     let effects = fixture.handle(.setRequested(6, RequestID(4)))
-    #expect(effects.results == [.notStored("Input/output error")])
+    #expect(effects.results == [.notReady(.notStoring("Input/output error"))])
 
     let afterNotify = fixture.handle(.notified(Stamp(generation: 3, value: 9), by: "other", RequestID(5)))
     #expect(afterNotify.published == [Stamp(generation: 3, value: 9)])
@@ -180,11 +179,12 @@ struct DurableWritesTests {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))
     for request: UInt64 in 2...100 {
+      let previous = fixture.stamp(5)
       fixture.advance(by: .milliseconds(500))
       _ = fixture.handle(.setRequested(5, RequestID(request)))
       // The sync that ends here is that of the previous write.
       let effects = fixture.handle(.stored)
-      #expect(effects.results == [.done(Stamp(generation: request - 1, value: 5))])
+      #expect(effects.results == [.done(previous)])
     }
   }
 
@@ -206,10 +206,10 @@ struct DurableWritesTests {
     #expect(fixture.node.state == .ready(.synchronised))
 
     effects = fixture.handle(.setRequested(4, RequestID(2)))
-    #expect(effects.stampsToStore.contains(Stamp(generation: 1, value: 4)))
+    #expect(effects.stampsToStore.contains(fixture.stamp(4)))
 
     effects = fixture.handle(.stored)
-    #expect(effects.results == [.done(Stamp(generation: 1, value: 4))])
+    #expect(effects.results == [.done(fixture.stamp(4))])
   }
 
   @Test func `an error from a disk that has hung is final`() {
@@ -236,14 +236,14 @@ struct DurableWritesTests {
     #expect(effects.results == [.overloaded])
 
     effects = fixture.handle(.stored)
-    #expect(effects.results == [.done(Stamp(generation: 1, value: 5))])
+    #expect(effects.results == [.done(Stamp(generation: first, value: 5))])
   }
 
   @Test(arguments: [DurabilityState.inMemory, .storing, .stored])
   func `the sender's durability round-trips through a datagram`(durability: DurabilityState) throws {
     var message = Peer(1).message(.ack)
     message.sender.durability = durability
-    if durability == .storing { message.sender.stored = .init(generation: 7, hash: 8) }
+    if durability == .storing { message.sender.storedGeneration = 7 }
 
     #expect(try Wire.decode(Wire.encode(message, cluster: 1), cluster: 1) == message)
   }

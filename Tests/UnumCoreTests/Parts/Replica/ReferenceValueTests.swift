@@ -8,7 +8,7 @@ import Testing
 
 private enum ReferenceEvent {
   case set(value: Int)
-  case gossip(generation: Int, value: Int)
+  case gossip(generation: Int, value: Int, age: Int = 0)
   case notify(generation: Int, value: Int)
 }
 
@@ -24,29 +24,29 @@ private func makeStamp(generation: Int, value: Int) -> Stamp {
 extension ReferenceValue {
   fileprivate var stamp: Stamp { makeStamp(generation: generation, value: value) }
 
-  fileprivate func matches(_ register: Register) -> Bool {
-    guard register.stamp == stamp else { return false }
-    let writes = register.ownWrites
-    return writes.accepted == sets && writes.overwritten == overwritten && writes.unknown == unknown
+  fileprivate func matches(_ replica: Replica) -> Bool {
+    guard replica.register.stamp == stamp else { return false }
+    let writes = replica.ownWrites
+    return writes.accepted == sets && writes.overwritten == overwritten && writes.unknown == 0
   }
 }
 
 /// A real node and its model, which get the same events. Their clocks stand still.
 private struct Pair {
   var fixture = NodeFixture()
-  var model = ReferenceValue()
-  var clock = Int(NodeFixture.wall)
+  var model: ReferenceValue
 
   /// The node accepts writes, and has one member.
   init() {
     fixture.advance(by: .seconds(2))
     fixture.join([Peer(1)], responding: false)
+    model = ReferenceValue(wall: Int(fixture.now.wall), released: Int(Settings().released), age: Int(fixture.time))
   }
 
   mutating func setWallClock(_ wall: Int) {
     // The fixture adds the elapsed time again. The subtraction wraps for a wall clock of 0.
     fixture.wallAtStart = UInt64(wall) &- UInt64(fixture.time)
-    clock = ReferenceValue.effectiveClock(wall: wall, built: Int(Settings().released))
+    model.wall = wall
   }
 
   @discardableResult
@@ -56,15 +56,13 @@ private struct Pair {
     switch event {
     case .set(let value):
       effects = fixture.handle(.setRequested(Int64(value), RequestID(1)))
-      modelAccepted = model.set(value, clock: clock)
-    case .gossip(let generation, let value):
-      var peer = Peer(1)
-      peer.stamp = makeStamp(generation: generation, value: value)
-      effects = fixture.receive(from: peer)
-      modelAccepted = model.receiveGossip(generation: generation, value: value, clock: clock)
+      modelAccepted = model.set(value)
+    case .gossip(let generation, let value, let age):
+      effects = fixture.receiveGossip(makeStamp(generation: generation, value: value), age: .known(.microseconds(age)))
+      modelAccepted = model.receiveGossip(generation: generation, value: value, age: age)
     case .notify(let generation, let value):
       effects = fixture.handle(.notified(makeStamp(generation: generation, value: value), by: "client", RequestID(1)))
-      modelAccepted = model.receiveNotify(generation: generation, value: value, clock: clock)
+      modelAccepted = model.receiveNotify(generation: generation, value: value)
     }
     return (effects, modelAccepted)
   }
@@ -87,15 +85,15 @@ private struct Pair {
       && effects.results == expectedResults
       && effects.published == expectedPublished
       && reportedLosses == model.overwritten - before.overwritten
-      && model.matches(fixture.node.replica.register)
+      && model.matches(fixture.node.replica)
   }
 }
 
 struct ReferenceValueTests {
-  private func allEvents(generations: ClosedRange<Int>, values: ClosedRange<Int>) -> [ReferenceEvent] {
+  private func allEvents(generations: [Int], values: ClosedRange<Int>) -> [ReferenceEvent] {
     var events = values.map { ReferenceEvent.set(value: $0) }
     for generation in generations {
-      events += values.map { .gossip(generation: generation, value: $0) }
+      for age in [0, 4] { events += values.map { .gossip(generation: generation, value: $0, age: age) } }
       events += values.map { .notify(generation: generation, value: $0) }
     }
     return events
@@ -119,42 +117,15 @@ struct ReferenceValueTests {
   }
 
   @Test func `after every short history a node holds, returns and counts what its model does`() throws {
-    // The generations cover the depth, so that a write can meet a lower, an equal and a higher stamp.
-    let few = allEvents(generations: 0...3, values: 6...7)
+    // A write can meet a lower, an equal and a higher stamp.
+    let clock = Pair().model.wall
+    let few = allEvents(generations: [clock - 1, clock, clock + 1], values: 0...1)
     let deepHistories = try search(few, depth: 3, from: Pair())
     #expect(deepHistories == few.count * few.count * few.count)
 
-    let many = allEvents(generations: 0...4, values: -2...2)
+    let many = allEvents(generations: [1, clock - 1, clock, clock + 1, clock + 3], values: -2...2)
     let wideHistories = try search(many, depth: 2, from: Pair())
     #expect(wideHistories == many.count * many.count)
-  }
-
-  /// Runs every history of `depth` more writes and merges, and returns how many end with a difference.
-  private func countDifferences(depth: Int, _ register: Register, _ model: ReferenceValue) -> Int {
-    guard depth > 0 else { return model.matches(register) ? 0 : 1 }
-    let clock = Int(NodeFixture.wall)
-    var differences = 0
-    for value in 0...1 {
-      var register = register
-      var model = model
-      register.set(Int64(value))
-      _ = model.set(value, clock: clock)
-      differences += countDifferences(depth: depth - 1, register, model)
-    }
-    for generation in 0...4 {
-      for value in -2...2 {
-        var register = register
-        var model = model
-        register.receive(makeStamp(generation: generation, value: value))
-        _ = model.receiveGossip(generation: generation, value: value, clock: clock)
-        differences += countDifferences(depth: depth - 1, register, model)
-      }
-    }
-    return differences
-  }
-
-  @Test func `after every longer history the register holds and counts what its model does`() {
-    #expect(countDifferences(depth: 4, Register(after: []), ReferenceValue()) == 0)
   }
 
   private static let release = Int(Settings().released)
@@ -168,14 +139,15 @@ struct ReferenceValueTests {
   func `a node and its model refuse the same stamps at the edges of the ceiling`(wall: Int) {
     var initial = Pair()
     initial.setWallClock(wall)
-    let notifyCeiling = initial.clock + ReferenceValue.day
-    let memberCeiling = initial.clock + ReferenceValue.memberMargin
+    let memberCeiling = initial.model.memberCeiling
     var generations: [Int] = []
-    for edge in [initial.clock, notifyCeiling, memberCeiling] { generations += (edge - 2)...(edge + 2) }
+    for edge in [max(wall, Self.release), initial.model.notifyCeiling, memberCeiling] {
+      generations += (edge - 2)...(edge + 2)
+    }
 
     for held in [0] + generations where held <= memberCeiling {
       var pair = initial
-      pair.apply(.gossip(generation: held, value: 1))
+      pair.apply(.gossip(generation: held, value: 1, age: 4))
       compareWrite(on: pair)
       for generation in generations {
         compareNotify(generation: generation, on: pair)

@@ -1,196 +1,278 @@
-// A member counts as a copy if it holds the client's write, or a write on top of it. A rival, which is a greater stamp
-// from a concurrent write, does not count.
-//
-// A stamp's *lineage* names its last eight ancestors (`Lineage.reach`). A notify may bring a stamp without its lineage.
+// A wait counts the members that hold the client's write or a later one. A greater stamp is *later* if its age is known,
+// and not above that of the request. Any other greater stamp is a *rival*.
 
 import Testing
 
 @testable import UnumCore
 
-struct RivalCopiesTests {
-  private static let ours = StampWithLineage.initial.next(5, tags: .fixture)
-  private static let rival = StampWithLineage.initial.next(9)
+extension NodeFixture {
+  /// All peers gossip the stamp.
+  fileprivate mutating func receiveFromAll(_ stamp: Stamp, age: StampAge) -> [Effect] {
+    Peer.numbered(1...2).flatMap { receiveGossip(stamp, age: age, from: $0) }
+  }
 
-  /// A node with one silent peer, and a client that waits until the peer holds its write.
-  private static func waiting(hasDisk: Bool = false) -> NodeFixture {
-    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = hasDisk }
+  /// The outcome of the wait if no more news arrives.
+  fileprivate var outcomesAtTimeout: [Receipt.Outcome] {
+    var fork = self
+    return fork.advance(by: .milliseconds(100)).receiptOutcomes
+  }
+}
+
+struct RivalCopiesTests {
+  private static let ours = Stamp(generation: NodeFixture.wall + 2_000_000, value: 1)
+  /// A stamp just above ours, and below any that the node writes later.
+  private static let greater = Stamp(generation: ours.generation + 10, value: 0)
+  private static let older = StampAge.known(.seconds(5))
+  private static let later = StampAge.known(.zero)
+
+  /// A node with two silent peers. Ten milliseconds ago a client wrote 1, and it waits 100 ms for copies.
+  private static func waiting(
+    for goal: CopyGoal = .all, _ change: Write.Change = .set(1), hasDisk: Bool = false
+  ) -> NodeFixture {
+    var fixture = NodeFixture.settled(peers: 2) { $0.hasDisk = hasDisk }
     fixture.responding = []
-    fixture.write(times: 1)
-    _ = fixture.handle(.copiesWanted(ours.stamp, .all, within: .milliseconds(100), RequestID(0)))
+    fixture.request(Write(change, waitFor: goal, timeout: .milliseconds(100)))
+    if hasDisk { _ = fixture.handle(.stored) }
+    fixture.advance(by: .milliseconds(10))
     return fixture
   }
 
-  @Test(arguments: [DurabilityState.inMemory, .stored])
-  func `a member that holds a greater rival is not a copy, until it takes our later write`(durability: DurabilityState)
-  {
-    var fixture = Self.waiting()
-    // Our second write beats the rival, so the first is not overwritten.
-    fixture.write(times: 1)
-
-    var effects = fixture.receiveGossip(Self.rival, durability)
-    #expect(effects.receiptOutcomes == [])
-
-    // Without further news, the wait would time out.
-    var fork = fixture
-    effects = fork.advance(by: .milliseconds(100))
-    #expect(effects.receiptOutcomes == [.tooFewCopies])
-
-    effects = fixture.receiveGossip(fixture.currentWrite, durability)
-    #expect(effects.receiptOutcomes == [.copied])
-  }
-
-  @Test(arguments: [0, 1, 8]) func `a client learns at once that a rival took its write's place`(laterWrites: Int) {
-    var fixture = Self.waiting()
-
-    let effects = fixture.receiveGossip(Self.rival.followed(by: laterWrites))
-
-    #expect(effects.receiptOutcomes == [.overwritten])
-    #expect(effects.receipts.map(\.copies) == [0])
-  }
-
-  @Test func `another member's write on top of ours is a copy`() {
-    var fixture = Self.waiting()
-
-    let effects = fixture.receiveGossip(Self.ours.followed(by: Int(Lineage.reach)))
-
-    #expect(effects.receiptOutcomes == [.copied])
-  }
-
-  @Test(arguments: [Self.ours, Self.rival])
-  func `a client learns at once if no lineage can tell what became of its write`(base: StampWithLineage) {
-    var fixture = Self.waiting()
-
-    let effects = fixture.receiveGossip(base.followed(by: Int(Lineage.reach) + 1))
-
-    #expect(effects.receiptOutcomes == [.unknown])
-    #expect(effects.receipts.map(\.copies) == [0])
-  }
-
-  @Test(arguments: [(Self.ours, Receipt.Outcome.copied), (Self.rival, .overwritten)], [1, 8])
-  func `after a notify without a lineage, the datagram with that stamp decides`(
-    fate: (base: StampWithLineage, outcome: Receipt.Outcome), laterWrites: Int
+  @Test(arguments: [
+    (age: Duration.zero, outcome: Receipt.Outcome.copied, copies: 3),
+    (age: .milliseconds(10), outcome: .copied, copies: 3),
+    (age: .microseconds(10_001), outcome: .overwritten, copies: 0),
+  ])
+  func `a greater stamp is a copy unless it is older than the request`(
+    age: Duration, outcome: Receipt.Outcome, copies: Int
   ) {
     var fixture = Self.waiting()
-    let write = fate.base.followed(by: laterWrites)
 
-    var effects = fixture.handle(.notified(write.stamp, by: "other", RequestID(1)))
-    #expect(effects.receiptOutcomes == [])
+    let effects = fixture.receiveFromAll(Self.greater, age: .known(age))
 
-    effects = fixture.advance(by: .milliseconds(50))
-    #expect(effects.receiptOutcomes == [])
-
-    // Without further news, the wait would time out.
-    var fork = fixture
-    effects = fork.advance(by: .milliseconds(50))
-    #expect(effects.receiptOutcomes == [.unknown])
-
-    effects = fixture.receiveGossip(write)
-    #expect(effects.receiptOutcomes == [fate.outcome])
+    #expect(effects.receiptOutcomes == [outcome])
+    #expect(effects.receipts.map(\.copies) == [copies])
+    #expect(effects.receipts.map(\.stamp) == [Self.ours])
   }
 
-  /// After the larger number of writes, the node's ancestry has forgotten the awaited write.
-  @Test(arguments: [false, true], [3_000, 2 * Ancestry.reach + 1_000])
-  func `a node's own later writes neither overwrite a write nor hide its copies`(hasDisk: Bool, laterWrites: Int) {
-    var fixture = Self.waiting(hasDisk: hasDisk)
-    // The peer stays a thousand writes behind.
-    var peersWrite = Self.ours
-    var effects: [Effect] = []
+  @Test func `members with the write and with later ones count together`() {
+    var fixture = Self.waiting()
 
-    for _ in 0..<laterWrites / 1_000 {
-      peersWrite = fixture.node.replica.register.latest
-      fixture.write(times: 1_000)
-      effects += fixture.advance(by: .milliseconds(1))
-    }
-    #expect(effects.receiptOutcomes == [])
+    var effects = fixture.receiveGossip(Self.ours, age: Self.later, from: Peer(1))
+    effects += fixture.receiveGossip(Self.greater, age: Self.later, from: Peer(2))
 
-    // Without further news, the wait would time out.
-    var fork = fixture
-    effects = fork.advance(by: .milliseconds(100))
-    #expect(effects.receiptOutcomes == [.tooFewCopies])
-
-    let copiesOnDisk = hasDisk ? 2 : 0
-    effects = fixture.receiveGossip(peersWrite, hasDisk ? .stored : .inMemory)
     #expect(effects.receiptOutcomes == [.copied])
-    #expect(effects.receipts.map(\.onDisk) == [copiesOnDisk])
   }
 
-  @Test func `our own disk is not a copy while it holds a greater rival`() {
-    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
-    fixture.write(times: 1)
-    // The disk stores the rival. Then a write on top of ours wins, and still waits for its sync.
-    fixture.receiveGossip(Self.rival)
-    _ = fixture.handle(.stored)
-    fixture.receiveGossip(Self.ours.next(5))
+  @Test(arguments: [Self.older, .atLeast(.seconds(5))])
+  func `a client learns at once that an earlier write took its write's place`(age: StampAge) {
+    var fixture = Self.waiting()
 
-    var effects = fixture.handle(.copiesWanted(Self.ours.stamp, .all, within: .seconds(1), RequestID(0)))
-    #expect(effects.receiptOutcomes == [])
+    let effects = fixture.receiveGossip(Self.greater, age: age)
+
+    #expect(effects.receiptOutcomes == [.overwritten])
+  }
+
+  @Test func `with an unknown age the wait goes on, and times out as unknown`() {
+    var fixture = Self.waiting()
+
+    var effects = fixture.receiveFromAll(Self.greater, age: .unknown)
+    effects += fixture.advance(by: .milliseconds(89))
+    #expect(effects.results == [])
+
+    effects = fixture.advance(by: .milliseconds(1))
+    #expect(effects.receiptOutcomes == [.unknown])
+    #expect(effects.receipts.map(\.copies) == [0])
+  }
+
+  @Test(arguments: [(Self.later, Receipt.Outcome.copied), (Self.older, .overwritten)])
+  func `after a notify, a datagram with the stamp's age decides`(age: StampAge, outcome: Receipt.Outcome) {
+    var fixture = Self.waiting()
+
+    var effects = fixture.receiveNotify(Self.greater) + fixture.advance(by: .milliseconds(50))
+    #expect(effects.results == [])
+    #expect(fixture.outcomesAtTimeout == [.unknown])
+
+    effects = fixture.receiveFromAll(Self.greater, age: age)
+    #expect(effects.receiptOutcomes == [outcome])
+  }
+
+  @Test(arguments: [Self.older, .unknown], [DurabilityState.inMemory, .stored])
+  func `a member that holds a rival is not a copy, until it takes our later write`(
+    age: StampAge, durability: DurabilityState
+  ) {
+    var fixture = Self.waiting(for: .count(2))
+    // Our second write beats the rival, so the first is not overwritten.
+    fixture.requestSet(1, id: 2)
+
+    var effects = fixture.receiveGossip(Self.greater, age: age, durability)
+    #expect(effects.results == [])
+    #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
+
+    effects = fixture.receiveGossip(fixture.node.stamp, age: Self.later, durability)
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  @Test func `once a member shows a rival, even members with the write must reach the stamp that we hold`() {
+    var fixture = Self.waiting()
+    fixture.receiveGossip(Self.ours, age: Self.later, from: Peer(2))
+    fixture.requestSet(0, id: 2)
+    fixture.receiveGossip(Self.greater, age: Self.older, from: Peer(1))
+
+    var effects = fixture.receiveGossip(fixture.node.stamp, age: Self.later, from: Peer(1))
+    #expect(effects.results == [])
+
+    effects = fixture.receiveGossip(fixture.node.stamp, age: Self.later, from: Peer(2))
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  @Test func `a member that showed a rival before the write is not a copy`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    fixture.responding = []
+    fixture.receiveGossip(fixture.stamp(0, in: .seconds(60)), age: Self.older)
+
+    let effects = fixture.requestSet(1, waitFor: .all, within: .milliseconds(100))
+
+    #expect(effects.results == [])
+    #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
+  }
+
+  @Test(arguments: [Self.older, .unknown]) func `the same value without a timer passes`(age: StampAge) {
+    var fixture = Self.waiting()
+    let same = Stamp(generation: Self.greater.generation, value: 1)
+
+    var effects = fixture.receiveGossip(same, age: age, from: Peer(1))
+    #expect(effects.results == [], "p2 has no copy yet")
+
+    effects = fixture.receiveGossip(same, age: age, from: Peer(2))
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  @Test func `a rival is not a copy, although the stamp that we hold has the same value as the write`() {
+    var fixture = Self.waiting()
+    let same = Stamp(generation: Self.greater.generation + 1, value: 1)
+
+    var effects = fixture.receiveGossip(same, age: Self.older, from: Peer(1))
+    effects += fixture.receiveGossip(Self.greater, age: Self.older, from: Peer(2))
+
+    #expect(effects.results == [])
+    #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
+  }
+
+  /// Hosts that set one timed value at once must all succeed.
+  @Test(arguments: [(Self.later, Receipt.Outcome.copied), (Self.older, .overwritten)])
+  func `the same timed value passes only if it is later`(age: StampAge, outcome: Receipt.Outcome) {
+    var fixture = Self.waiting(.setTimed(1, for: .seconds(9), then: 0))
+    let same = Stamp.timed(generation: Self.greater.generation, value: 1, seconds: 9, then: 0)
+
+    let effects = fixture.receiveFromAll(same, age: age)
+
+    #expect(effects.receiptOutcomes == [outcome])
+  }
+
+  @Test(arguments: [Self.older, .unknown]) func `the end of the write's own timer is a copy`(age: StampAge) {
+    var fixture = Self.waiting(.setTimed(1, for: .seconds(9), then: 0))
+
+    let effects = fixture.receiveFromAll(Stamp(generation: Self.ours.generation + 1, value: 0), age: age)
+
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  /// The write is made 1.5 s after its request. The other stamp comes between the two.
+  @Test func `a stamp is later if it is younger than the request, although the write had to wait`() {
+    var fixture = NodeFixture()
+    fixture.requestSet(1, waitFor: .count(2), within: .seconds(1))
+    fixture.advance(by: .milliseconds(1500))
+    fixture.join([Peer(1)], responding: false)
+
+    let effects = fixture.receiveGossip(fixture.stamp(0, in: .seconds(1)), age: .known(.seconds(1)))
+
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  @Test(arguments: [Self.later, Self.older]) func `a stamp above the ceiling is not a copy`(age: StampAge) {
+    var fixture = Self.waiting()
+    let refused = Stamp(generation: fixture.node.context.ceiling.forMembers + 60_000_000, value: 1)
+
+    let effects = fixture.receiveFromAll(refused, age: age)
+
+    #expect(effects.results == [])
+    #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
+  }
+
+  @Test(arguments: [false, true])
+  func `a node's own later writes neither overwrite a write nor hide its copies`(hasDisk: Bool) {
+    var fixture = Self.waiting(for: .count(2), hasDisk: hasDisk)
+    var writes: [Stamp] = []
+    for number: Int64 in 0..<3000 {
+      fixture.requestSet(number % 2, id: 2)
+      if hasDisk { _ = fixture.handle(.stored) }
+      writes.append(fixture.node.stamp)
+    }
+    #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
+
+    let effects = fixture.receiveGossip(writes[1000], age: Self.later, hasDisk ? .stored : .inMemory)
+
+    #expect(effects.receiptOutcomes == [.copied])
+    #expect(effects.receipts.map(\.onDisk) == [hasDisk ? 2 : 0])
+  }
+
+  // MARK: Disks
+
+  @Test func `a member with a disk counts for a later write only once it has stored that`() {
+    var fixture = Self.waiting(for: .count(2))
+
+    var effects = fixture.receiveGossip(Self.greater, age: Self.later, .storing)
+    #expect(effects.results == [])
+
+    effects = fixture.receiveGossip(Self.greater, age: Self.later, .stored)
+    #expect(effects.receipts.map(\.onDisk) == [1])
+  }
+
+  @Test func `our own disk is not a copy while it holds a rival`() {
+    var fixture = Self.waiting(for: .count(2), hasDisk: true)
+    let latest = Stamp(generation: Self.greater.generation + 1, value: 1)
+    // The disk stores the rival. Then a later write wins, and still waits for its sync.
+    fixture.receiveGossip(Self.greater, age: .unknown)
+    _ = fixture.handle(.stored)
+
+    var effects = fixture.receiveGossip(latest, age: Self.later)
+    #expect(effects.results == [])
 
     effects = fixture.handle(.stored)
-    effects += fixture.advance(by: .milliseconds(100))
     #expect(effects.receiptOutcomes == [.copied])
   }
 
-  /// The gossip of p1 while its disk has `stored` and is syncing `storing`. A real node provides the contents.
-  private static func gossip(stored: StampWithLineage, storing: StampWithLineage) throws -> Message {
-    var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
-    fixture.receiveGossip(stored)
-    _ = fixture.handle(.stored)
-    fixture.receiveGossip(storing)
-    let acks = fixture.receive(.ping(target: Peer(0).address), from: Peer(1), nonce: 1).sent(.ack)
-    let ack = try #require(acks.first)
-    #expect(ack.message.sender.durability == .storing)
-    // Turn the node's ack into gossip from p1.
-    var message = ack.message
-    message.body = .gossip
-    message.rumours = []
-    message.sender.address = Peer(1).address
-    message.sender.incarnation = Peer(1).incarnation
-    message.sender.cookie = Peer(1).cookie
-    return message
-  }
-
-  /// In a stream, a member is always storing, and with many clients its stamp jumps further than a lineage reaches.
-  @Test(arguments: [(base: Self.ours, outcomes: [Receipt.Outcome.copied]), (base: Self.rival, outcomes: [])], [1, 20])
-  func `the disk of a member that is storing counts if it holds a later write, but not a rival`(
-    disk: (base: StampWithLineage, outcomes: [Receipt.Outcome]), jump: Int
-  ) throws {
-    var fixture = Self.waiting()
-    fixture.write(times: 1 + jump)
-    // On top of `ours`, this is the node's own second write.
-    let stored = disk.base.next(5, tags: disk.base == Self.ours ? .fixture : .peer)
-    let message = try Self.gossip(stored: stored, storing: fixture.node.replica.register.latest)
+  /// In a stream a member is always storing, and a datagram gives only the generation on its disk. The member's first
+  /// stamp is a later write, and the node never saw what came between ours and that one.
+  @Test(
+    arguments: [(beyondFirst: -5, outcomes: []), (beyondFirst: 1, outcomes: [.copied])] as [(Int, [Receipt.Outcome])])
+  func `the disk of a member that is storing counts only if it cannot hold a rival`(
+    beyondFirst: Int, outcomes: [Receipt.Outcome]
+  ) {
+    var fixture = Self.waiting(for: .count(2))
+    fixture.receiveGossip(Self.greater, age: Self.later, .storing)
+    var message = Peer(1).holding(fixture.stamp(1), age: Self.later).message(.gossip)
+    message.sender.durability = .storing
+    message.sender.storedGeneration = UInt64(Int(Self.greater.generation) + beyondFirst)
 
     let effects = fixture.receive(message: message)
 
-    #expect(effects.receiptOutcomes == disk.outcomes)
+    #expect(effects.receiptOutcomes == outcomes)
   }
-}
 
-extension StampWithLineage {
-  /// The result of `count` more writes on top of this one. They have another value, so none repeats it.
-  fileprivate func followed(by count: Int) -> StampWithLineage {
-    var write = self
-    for _ in 0..<count { write = write.next(stamp.value + 1) }
-    return write
-  }
-}
+  @Test(arguments: [0, 1, 2, 3] as [Int64]) func `with right clocks no wait fails as overwritten`(gap: Int64) {
+    var harness = Harness()
+    harness.startCluster(["a", "b", "c"])
+    harness.run(.seconds(5))
 
-extension NodeFixture {
-  /// Writes the value 5 `count` times. A disk, if there is one, syncs each write.
-  fileprivate mutating func write(times count: Int) {
-    for _ in 0..<count {
-      _ = handle(.setRequested(5, RequestID(1)))
-      if node.settings.hasDisk { _ = handle(.stored) }
+    for number in 0..<30 {
+      let write = Write(.set(Int64(number % 2)), waitFor: .all)
+      harness.handle(harness.hosts[number % 3].name, .writeRequested(write, RequestID(UInt64(number))))
+      harness.run(.microseconds(400 * gap))
     }
-  }
+    harness.run(.seconds(3))
 
-  /// The peer p1 gossips this write.
-  @discardableResult
-  fileprivate mutating func receiveGossip(_ write: StampWithLineage, _ durability: DurabilityState = .inMemory)
-    -> [Effect]
-  {
-    var message = Peer(1).holding(write).message(.gossip)
-    message.sender.durability = durability
-    return receive(message: message)
+    #expect(harness.effects(since: 0).receiptOutcomes == Array(repeating: .copied, count: 30))
+    #expect(harness.effects(since: 0).losses == [])
   }
 }

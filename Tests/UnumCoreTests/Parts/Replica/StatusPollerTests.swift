@@ -117,10 +117,8 @@ struct StatusPollerTests {
     var fixture = Self.withoutProbes(peers: 100)
     fixture.responding = []
     fixture.requestStatus()
-    _ = fixture.handle(.setRequested(5, RequestID(1)))
-    let wait = Event.copiesWanted(fixture.node.stamp, .all, within: .seconds(10), RequestID(2))
 
-    var effects = fixture.handle(wait)
+    var effects = fixture.requestSet(5, waitFor: .all, within: .seconds(10))
     #expect(effects.pinged.count == 64, "a wait pings at most 64 members at once")
 
     effects = fixture.advance(by: .milliseconds(10))
@@ -247,8 +245,7 @@ struct StatusPollerTests {
     fixture.advance(by: .milliseconds(800))
     let victim = try #require(crowd.first { fixture.node.context.isPresumed($0.address) }).address
     fixture.responding.removeAll { $0.address == victim }
-    _ = fixture.handle(.setRequested(5, RequestID(1)))
-    var effects = fixture.handle(.copiesWanted(fixture.node.stamp, .all, within: .seconds(2), RequestID(2)))
+    var effects = fixture.requestSet(5, waitFor: .all, within: .seconds(2))
 
     // Each request takes 10 ms, so these take just under a second.
     for _ in 1...99 { effects += fixture.requestStatus() }

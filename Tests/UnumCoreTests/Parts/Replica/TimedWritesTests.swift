@@ -1,4 +1,4 @@
-// Timed writes and writes of single bits on one node: the countdown, its end, and writes on top.
+// Timed writes on one node: the countdown, its end, and writes on top.
 //
 // `.setTimed(5, for: duration, then: 9)` holds 5 for that long, and then 9 in the next generation. With `then: nil`,
 // the earlier value returns.
@@ -7,16 +7,9 @@ import Testing
 
 @testable import UnumCore
 
-extension Stamp {
-  /// A stamp whose value holds for some seconds.
-  static func timed(generation: UInt64, value: Int64, seconds: Int, then: Int64) -> Stamp {
-    Stamp(generation: generation, value: value, timer: Timer(duration: .seconds(seconds), then: then))
-  }
-}
-
 extension NodeFixture {
   @discardableResult
-  fileprivate mutating func write(_ change: Write.Change) -> [Effect] { handle(.writeRequested(change, RequestID(1))) }
+  fileprivate mutating func write(_ change: Write.Change) -> [Effect] { request(Write(change)) }
 
   @discardableResult
   fileprivate mutating func receiveGossip(_ stamp: Stamp, secondsLeft: Int) -> [Effect] {
@@ -31,7 +24,7 @@ extension [Effect] {
   /// The time left on the timer in each write to the disk.
   fileprivate var storedTimes: [Duration?] {
     var times: [Duration?] = []
-    for case .store(_, _, let timeLeft) in self { times.append(timeLeft) }
+    for case .store(_, let timeLeft) in self { times.append(timeLeft) }
     return times
   }
 }
@@ -41,17 +34,18 @@ struct TimedWritesTests {
 
   @Test func `a timed write ends on the microsecond`() {
     var fixture = NodeFixture.settled(peers: 1)
+    let written = Stamp.timed(generation: fixture.generation(), value: 5, seconds: 10, then: 9)
 
     var effects = fixture.write(.setTimed(5, for: .seconds(10), then: 9))
-    #expect(effects.results == [.done(timedStamp)])
+    #expect(effects.results == [.done(written)])
 
     effects = fixture.advance(by: .seconds(10) - .microseconds(1))
     #expect(effects.published.isEmpty)
     #expect(fixture.status.timeLeft == .microseconds(1))
 
     effects = fixture.advance(by: .microseconds(1))
-    #expect(effects.published == [Stamp(generation: 2, value: 9)])
-    #expect(effects.reports.contains(.timerEnded(timedStamp)))
+    #expect(effects.published == [Stamp(generation: written.generation + 1, value: 9)])
+    #expect(effects.reports.contains(.timerEnded(written)))
     #expect(fixture.status.timeLeft == nil)
   }
 
@@ -63,23 +57,23 @@ struct TimedWritesTests {
       let effects = fixture.advance(by: .seconds(1.5))
       #expect(effects.published.isEmpty)
     }
+    let lastRenewal = fixture.node.stamp
 
-    // A write on top of a timed one skips the generation that its end would take. So the timed writes took 2, 4 and 6.
     let effects = fixture.advance(by: .seconds(0.5))
 
-    #expect(effects.published == [Stamp(generation: 7, value: 3)])
+    #expect(effects.published == [Stamp(generation: lastRenewal.generation + 1, value: 3)])
   }
 
   @Test func `a write on top of a timed write wins over a cut-off node that ends the timer`() throws {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.write(.setTimed(5, for: .seconds(10), then: 9))
+    let endOfTimer = try #require(fixture.node.stamp.end)
     fixture.write(.set(-1))
     var effects = fixture.advance(by: .seconds(20))
-    let endOfTimer = try #require(timedStamp.end)
     effects += fixture.receiveGossip(endOfTimer, secondsLeft: 0)
 
     #expect(effects.published.isEmpty)
-    #expect(fixture.node.stamp == Stamp(generation: 3, value: -1))
+    #expect(fixture.node.stamp == Stamp(generation: endOfTimer.generation + 1, value: -1))
     #expect(fixture.status.overwrittenWrites == 0)
   }
 
@@ -150,7 +144,7 @@ struct TimedWritesTests {
     harness.configure = { $0.voters = VoterSet(["a", "b", "c"]) }
     harness.startCluster(["a", "b", "c"])
     harness.run(.seconds(5))
-    let timedWrite = Write.Change.setTimed(5, for: .seconds(10), then: 9)
+    let timedWrite = Write(.setTimed(5, for: .seconds(10), then: 9))
     harness.handle("a", .writeRequested(timedWrite, RequestID(1)))
     harness.run(.seconds(5))
     harness.pause("c")
@@ -170,9 +164,9 @@ struct TimedWritesTests {
     fixture.advance(by: .milliseconds(9_999))
     fixture.skipTime(.milliseconds(1))
 
-    let effects = fixture.write(.setBit(0, to: true))
+    let effects = fixture.write(.set(9))
 
-    #expect(effects.published.map(\.value) == [8, 9], "the timer ends with 8, and setting bit 0 makes that 9")
+    #expect(effects.published.map(\.value) == [8, 9])
   }
 
   @Test func `a restart goes on with the time on the disk`() {
@@ -270,37 +264,31 @@ struct TimedWritesTests {
     (bit: 1, isOn: false, expected: 0b1000),
     (bit: 63, isOn: true, expected: Int64.min + 0b1010),
   ])
-  func `one bit changes and the others stay`(bit: Int, isOn: Bool, expected: Int64) {
-    var fixture = NodeFixture.settled(peers: 1)
-    fixture.write(.set(0b1010))
+  func `the voters change one bit, and the others stay`(bit: Int, isOn: Bool, expected: Int64) {
+    var stamp = Stamp(generation: 1, value: 0b1010)
 
-    let effects = fixture.write(.setBit(bit, to: isOn))
+    let result = ConsensusOperation(.setBit(bit, to: isOn)).apply(to: &stamp)
 
-    #expect(effects.published == [Stamp(generation: 2, value: expected)])
+    #expect(result == .done(Stamp(generation: 2, value: expected)))
   }
 
-  @Test func `a change builds on the write that still waits for the disk`() {
+  @Test func `a timer without then restores the write that still waits for the disk`() {
     var fixture = NodeFixture.settled(peers: 1) { $0.hasDisk = true }
-    fixture.write(.set(0b100))
-    fixture.write(.setBit(0, to: true))
+    fixture.write(.set(0))
     fixture.write(.setTimed(1, for: .seconds(10), then: nil))
-    let timed = Stamp.timed(generation: 3, value: 1, seconds: 10, then: 0b101)
 
-    let effects = fixture.write(.setBit(1, to: true))
-    #expect(effects.results == [.timerRunning(timed)])
-
-    // One sync for the first write, and one for the two that waited behind it.
+    // One sync for the first write, and one for the write that waited behind it.
     for _ in 0..<2 { _ = fixture.handle(.stored) }
-    #expect(fixture.node.stamp == timed)
+
+    #expect(fixture.node.stamp == .timed(generation: fixture.generation() + 1, value: 1, seconds: 10, then: 0))
   }
 
-  @Test func `a bit is refused while a timer runs`() {
-    var fixture = NodeFixture.settled(peers: 1)
-    fixture.receiveGossip(timedStamp, secondsLeft: 8)
+  @Test func `the voters refuse a bit while a timer runs`() {
+    var stamp = timedStamp
 
-    let effects = fixture.write(.setBit(1, to: true))
+    let result = ConsensusOperation(.setBit(1, to: true)).apply(to: &stamp)
 
-    #expect(effects.results == [.timerRunning(timedStamp)])
-    #expect(fixture.node.stamp == timedStamp)
+    #expect(result == .timerRunning(timedStamp))
+    #expect(stamp == timedStamp)
   }
 }
