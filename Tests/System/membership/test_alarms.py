@@ -13,6 +13,7 @@ import pytest
 from unum_harness import alarms
 from unum_harness.commands import ExitStatus, run, unum, write_secret
 from unum_harness.project import PROGRAM
+from unum_harness.stamp import generation_at
 from unum_harness.waiting import until
 
 ONLY_COPY_WARNING = "may have the only copy"
@@ -155,23 +156,20 @@ def test_a_seed_that_restarts_misconfigured_raises_an_alarm_on_both_sides(networ
     alarms.await_healthy(two)
 
 
-def test_no_node_can_force_a_write_until_the_clock_has_reached_the_generation(network):
+def test_a_generation_in_the_future_raises_an_alarm_until_the_clock_has_reached_it(network):
     one, two = network.cluster(2, "--size", 2)
-    # The alarm takes up to two seconds to show on an idle machine. Eight are enough for a busy one.
-    end_time = int(time.time()) + 8
-    # A forced write uses the time in milliseconds as its generation.
-    future_generation = end_time * 1000
+    # The alarm takes up to two seconds to show on an idle machine. Ten are enough for a busy one.
+    future_generation = generation_at(time.time() + 10)
 
-    # Give the cluster the value 7 with that generation.
-    assert two.ask(f"POST /notify/7/{future_generation}").status == 200
-    detail = alarms.await_raised(one, "cannot_force", seen_by=two)
-    timestamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(end_time))
-    assert f"until {timestamp}" in detail
-    readiness = one.ask("GET /readyz")
-    assert readiness.status == 200
-    assert readiness.headers["unum-force"] == "unavailable"
+    # Give the cluster the value 0 with that generation.
+    assert two.ask(f"POST /notify/0/{future_generation}").status == 200
+    detail = alarms.await_raised(one, "clock_wrong", seen_by=two)
+    assert f"the next generation is more than a second ahead of the clock of {one.name}" in detail
+    assert one.is_ready()
+    # A write still wins over the stamp that its node holds.
+    assert one.write(1).generation > future_generation
 
-    alarms.await_ended(one, "cannot_force")
-    assert "unum-force" not in one.ask("GET /readyz").headers
-    assert one.ask("POST /set/1?force").successful_text == "1"
+    # The generation goes on at half the clock's speed, so the clock needs twice the lead to catch up.
+    until(lambda: not alarms.raised(one), timeout=40)
+    alarms.await_ended(one, "clock_wrong")
     alarms.await_healthy(two)

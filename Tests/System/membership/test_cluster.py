@@ -62,23 +62,21 @@ def start_behind_port_mappings(network, count):
 
 
 def write_to_random_nodes(nodes, seconds):
-    """Writes at a steady rate, and returns the fraction of the writes that were lost.
-
-    A write is lost if another node uses the same generation before gossip has reached it.
-    """
+    """Writes at a steady rate, and returns the fraction of the writes whose node still lacked the write before."""
     write_count = seconds * WRITES_PER_SECOND
-    first_generation = max(node.stamp().generation for node in nodes)
+    previous = max(node.stamp() for node in nodes)
+    stale_count = 0
     start_time = time.monotonic()
     for index in range(write_count):
         due_time = start_time + index / WRITES_PER_SECOND
         time.sleep(max(0, due_time - time.monotonic()))
         node = random.choice(nodes)
-        assert node.write(index)
-    until(lambda: len({node.stamp() for node in nodes}) == 1, description="the nodes converge")
-
-    # Each write that was not lost has raised the generation by one.
-    surviving_count = nodes[0].stamp().generation - first_generation
-    return 1 - surviving_count / write_count
+        stale_count += node.stamp() != previous
+        stamp = node.write(index % 2)
+        assert stamp > previous
+        previous = stamp
+    until(lambda: all(node.stamp() == previous for node in nodes), description="all nodes hold the last write")
+    return stale_count / write_count
 
 
 def total(nodes, metric):
@@ -87,15 +85,16 @@ def total(nodes, metric):
 
 @pytest.mark.slow
 @pytest.mark.alone
-def test_behind_port_mappings_nobody_is_suspected_and_few_writes_are_lost(network):
+def test_behind_port_mappings_nobody_is_suspected_and_writes_spread_at_once(network):
     nodes = start_behind_port_mappings(network, count=24)
     # Warm up, because starting so many nodes keeps a small machine busy for a while.
     write_to_random_nodes(nodes, seconds=5)
     suspicions_before = total(nodes, "unum_suspicions_total")
 
-    lost_fraction = write_to_random_nodes(nodes, seconds=15)
+    stale_fraction = write_to_random_nodes(nodes, seconds=15)
 
-    # An idle machine loses no writes, and a busy one a few. A past bug with port mappings lost two thirds.
-    assert lost_fraction < 0.3
+    # On an idle machine each write spreads before the next, and on a busy one most do. If the mappings hinder gossip,
+    # two thirds do not.
+    assert stale_fraction < 0.3
     assert total(nodes, "unum_suspicions_total") == suspicions_before
     assert total(nodes, "unum_deaths_total") == 0

@@ -1,7 +1,7 @@
 """Joining a cluster. A node that cannot or must not join says why: its address, cluster name, version, key or data.
 
 A *seed* is an address in `--join`. Nothing listens on port 9. A stamp or ETag such as "1.42" is "generation.value". A
-new node holds 0.42, and `await_writable` makes that 1.42. /notify/<value>/<generation> gives a node a stamp directly.
+new node holds 0.42, and `await_writable` writes 42 again. /notify/<value>/<generation> gives a node a stamp directly.
 """
 
 import contextlib
@@ -116,7 +116,7 @@ def test_a_node_whose_seed_speaks_another_version_waits_until_a_member_sends_it_
         member = start("--join", f"{node.address},{seed_address}", "--alone")
         member.await_writable()
 
-        until(lambda: node.try_stamp() == Stamp(generation=1, value=42))
+        until(lambda: node.try_stamp() == member.stamp())
         until(lambda: node.write(10))
 
 
@@ -192,9 +192,9 @@ class KeyRotation:
         else:
             until(lambda: self._agreed_key() == self.active_key)
 
-        # Each step writes its own number, so the generation equals the value.
-        assert self.one.ask(f"POST /set/{self.step_count}?wait=all").status == 200
-        assert self.two.stamp() == Stamp(generation=self.step_count, value=self.step_count)
+        write = self.one.ask(f"POST /set/{self.step_count}?wait=all")
+        assert write.status == 200
+        assert self.two.stamp() == write.stamp
 
         # A change is finished when the file has nothing but one key.
         if len(lines) == 1:

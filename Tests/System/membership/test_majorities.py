@@ -13,24 +13,22 @@ def write_to_majority(node, value):
     return node.ask(f"POST /set/{value}?wait=majority&timeout=5s&format=json")
 
 
-def test_a_majority_write_on_a_lagging_node_reports_that_it_was_replaced(network):
+def test_a_majority_write_on_a_lagging_node_wins_over_the_writes_that_it_has_missed(network):
     nodes = network.cluster(3, "--size", 3)
     current, _, lagging = nodes
     lagging.host.drop("iif eth0")
-    for value in 1, 2, 3:
+    for value in 0, 1, 0:
         assert write_to_majority(current, value).status == 200
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        # The lagging node writes 8 as generation 1, and then learns of generation 3.
-        command = pool.submit(unum, "set 8 --wait majority --timeout 20s", wrapper=lagging.host.nsenter)
-        until(lambda: lagging.value() == "8")
+        command = pool.submit(unum, "set 1 --wait majority --timeout 20s", wrapper=lagging.host.nsenter)
+        until(lambda: lagging.value() == "1")
         lagging.host.clear_firewall()
         result = command.result()
 
-    assert result.returncode == ExitStatus.FAILURE
-    assert result.stdout == ""
-    assert "a concurrent write has replaced it" in result.stderr
-    assert [node.value() for node in nodes] == ["3", "3", "3"]
+    assert result.returncode == ExitStatus.SUCCESS, result.stderr
+    assert result.stdout == "1\n"
+    nodes.await_value(1)
 
 
 def test_if_the_size_is_too_small_a_majority_is_counted_from_the_members(network):

@@ -16,7 +16,7 @@ extension Node {
       message.stamp = min(message.stamp, stamp)
       message.paddedSize = bytes.count
       return .received(Wire.encode(message, cluster: admission.cluster), from: source)
-    case .notified(let other, _, let notifier, let request) where other.value <= stamp.value:
+    case .notified(let other, let notifier, let request) where other.value <= stamp.value:
       return .notified(min(other, stamp), by: notifier, request)
     default: return event
     }

@@ -1,16 +1,20 @@
-"""The names that releases have promised: metrics, routes, commands, options and variables.
+"""What releases have promised: their data directories, and the names of metrics, routes, commands and settings.
 
-Dashboards and scripts depend on them. The lists must equal what the program has, so each new name is promised on
+Dashboards and scripts depend on the names. The lists must equal what the program has, so each new name is promised on
 purpose. Remove a name only as the guide's page on compatibility allows.
 """
 
 import collections
+import json
 import re
+import shutil
+import time
 
 import pytest
 
 from unum_harness.commands import unum
 from unum_harness.project import ROOT
+from unum_harness.stamp import Stamp, Timer, generation_at
 from unum_harness.waiting import until
 
 
@@ -29,10 +33,10 @@ def histogram(name):
     return [*labelled(f"{name}_bucket", "le", bounds), f"{name}_sum", f"{name}_count"]
 
 
-UNLABELLED_METRICS = """value generation sets_total timed_sets_total overwritten_writes_total unknown_writes_total
+UNLABELLED_METRICS = """value generation sets_total overwritten_writes_total unknown_writes_total
     members_clock_ahead suspicions_total deaths_total local_health ready http_connections http_connections_limit
     http_watchers"""
-ALARMS = """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible cannot_force
+ALARMS = """disk_failed no_quorum no_seat address_unreachable send_refused cut_off seed_incompatible clock_wrong
     disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
     watch_failing secrets_refused certificate_expiring key_change_unfinished"""
 DROP_REASONS = """oversized malformed corrupted version unsupported cluster encrypted address incarnation
@@ -66,7 +70,7 @@ ROUTES = {
     "/set/bit-{bit}/{state}": "GET POST PUT If-Match Unum-Shared-Token cluster force format seen timeout wait",
     "/add/{amount}": "POST If-Match Unum-Shared-Token cluster format seen timeout wait",
     "/add": "POST If-Match Unum-Shared-Token cluster format seen timeout wait",
-    "/notify/{value}/{generation}": "GET POST Unum-Want-Address cluster for format lineage notifier then",
+    "/notify/{value}/{generation}": "GET POST Unum-Want-Address cluster for format notifier then",
     "/notify": "POST Unum-Want-Address cluster format",
     "/check/{value}": "GET cluster else format",
     "/check/bit-{bit}/{state}": "GET cluster else format",
@@ -213,3 +217,52 @@ def test_each_members_version_is_in_the_table_the_json_the_page_and_a_metric(sta
     assert [member["version"] for member in node.members()] == [version, version]
     assert table.count(f"alive   {version} ") == 2
     assert page.count(f'<td class="more">{version}<') == 2
+
+
+# The data directories of 0.1.0, whose generations count writes
+
+PLAIN_STAMP = Stamp(generation=17, value=-2)
+TIMED_STAMP = Stamp(generation=17, value=-2, timer=Timer(milliseconds=1_800_000, then=-7))
+
+
+@pytest.fixture
+def start_on_golden(network, tmp_path):
+    """Starts a lone node on a copy of a directory. It has a host of its own, because the directory lists members."""
+
+    def start_node(name):
+        data = shutil.copytree(ROOT / "Tests/Golden/0.1.0" / name, tmp_path / name)
+        return network.host("10.0.0.9/24").start("--data", data, "--size", 1, name="a")
+
+    return start_node
+
+
+@pytest.mark.parametrize("name, stored", [("plain", PLAIN_STAMP), ("timed", TIMED_STAMP)])
+def test_a_directory_of_the_first_release_keeps_its_stamp_until_a_new_write_wins(start_on_golden, name, stored):
+    node = start_on_golden(name)
+    assert node.stamp() == stored
+
+    started_at = time.time()
+    written = until(lambda: node.write(1))
+
+    assert written.generation >= generation_at(started_at)
+    assert node.start().stamp() == written
+
+
+def test_a_timer_of_the_first_release_keeps_the_time_that_it_had_left(start_on_golden):
+    node = start_on_golden("timed")
+
+    left_ms = node.ask("GET /get?format=json").json["left_ms"]
+
+    # The file says 61.5 s, and a start takes less than 20.
+    assert 41_500 < left_ms <= 61_500
+
+
+def test_a_history_of_the_first_release_keeps_its_entries(start_on_golden):
+    node = start_on_golden("plain")
+    stored = json.loads((ROOT / "Tests/Golden/0.1.0/plain/history").read_text())["entries"]
+
+    until(lambda: node.write(1))
+
+    *earlier, last = node.ask("GET /history?format=json").json["entries"]
+    assert earlier[: len(stored)] == stored
+    assert last["stamp"]["value"] == 1

@@ -518,7 +518,7 @@ def forged_datagram(message, receiver, sender_address, incarnation):
         uint64(incarnation),
         uint64(FAR_AHEAD),  # The generation.
         uint64(FORGED_VALUE),
-        bytes(42),  # The lineage, the digest, the nonce, the cookie and the tag.
+        bytes(42),  # The age, the clock, the digest, the nonce, the cookie and two spare bytes.
         uint8(IPV4_FAMILY),
         socket.inet_aton(host),
         uint16(port),
