@@ -305,7 +305,9 @@ def test_the_guide_has_every_reason_for_a_dropped_message(start):
 
 
 def test_the_guide_lists_exactly_the_metrics_that_alerts_panels_and_procedures_use():
-    text = read_all([*DOCUMENTS, ALERTS, DASHBOARD])
+    # The changelog also names metrics that are gone.
+    documents = [path for path in DOCUMENTS if path.name != "CHANGELOG.md"]
+    text = read_all([*documents, ALERTS, DASHBOARD])
     # Leave out the table itself, or every metric in it would count as used.
     row_of_metrics_table = r"(?m)^\| `unum_.*"
     text = re.sub(row_of_metrics_table, "", text)
