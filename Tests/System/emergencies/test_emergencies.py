@@ -24,7 +24,7 @@ ALL_NAMES = "node1,node2,node3"
 TIMEOUT = 90
 # The parts of an output that differ from run to run.
 PATTERNS_BY_PLACEHOLDER = {
-    "<clock>": r"\b\d{13}\b",  # The generation of a forced write: Unix time in milliseconds.
+    "<clock>": r"\b\d{4}-\d\d-\d\dT[\d:.]+Z",
     "<key>": r"\b[0-9a-f]{16}\b",
     "<time>": r"\b\d[\d.]* (m?s|seconds?)\b",
 }
@@ -196,7 +196,7 @@ def test_one_host_off(network, transcript):
     power_off(node3, noticed_by=[node1, node2])
     transcript.record_status(node1, alive=[node1, node2])
     transcript.record(node1, "unum get node3")
-    transcript.record(node1, "unum set 1 --force --wait all --timeout 5s")
+    transcript.record(node1, "unum set 1 --wait all --timeout 5s")
 
     transcript.comment("Remedy: start the host of node3.")
     power_on(node3)
