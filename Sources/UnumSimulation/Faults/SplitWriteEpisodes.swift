@@ -18,20 +18,23 @@ enum SplitWriteEpisodes {
 
       // The others flip the switch up to three times in the first half of the partition.
       let length = end - begin
-      for flip in 1...episodes.generator.number(in: 1...3) {
+      let flips = episodes.generator.number(in: 1...3)
+      for flip in 1...flips {
         let action = Action.set(episodes.generator.pick(others), Int64(flip % 2))
         episodes.add(action, at: begin + length * flip / 8)
       }
 
       // If its clock steps back now, the lone host cannot compare it, and its write loses to those earlier writes.
-      if episodes.generator.chance(0.5) {
+      if episodes.generator.chance(0.8) {
         episodes.add(.turnClock(host, by: .zero - length), at: begin)
         episodes.add(.turnClock(host, by: length), at: end)
       }
       let writeTime = begin + length / 2
       let waitEnd = min(end + healingTime, episodes.end + Write.usualWait)
       let goal: CopyGoal = episodes.generator.pick([.majority, .all, .count(2)])
-      let write = Write(.set(Int64(episodes.generator.below(2)))).waiting(for: goal, within: waitEnd - writeTime)
+      // Only a write that differs from the last flip can be lost.
+      let value = episodes.generator.chance(0.8) ? (flips + 1) % 2 : flips % 2
+      let write = Write(.set(Int64(value))).waiting(for: goal, within: waitEnd - writeTime)
       episodes.add(.write(host, write), at: writeTime)
     }
   }

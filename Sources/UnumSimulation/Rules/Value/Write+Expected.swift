@@ -1,4 +1,4 @@
-// The stamps that writes should produce without voters, according to the user guide. We do not call the core for this,
+// The stamps that writes should produce, according to the user guide. We do not call the core for this,
 // because the rules would then share its mistakes.
 
 internal import UnumCore
@@ -20,7 +20,10 @@ extension Write.Change {
     case .setTimed(let value, let duration, let then):
       guard stamp.value == value, let timer = stamp.timer, timer.duration == duration else { return false }
       return then == nil || then == timer.then
-    case .setBit, .add: return false
+    case .setBit(let bit, let isOn):
+      let isOnInStamp = (stamp.value >> bit) & 1 == 1
+      return isOnInStamp == isOn && stamp.timer == nil
+    case .add: return stamp.timer == nil
     }
   }
 }
