@@ -36,8 +36,13 @@ MARKERS_BY_FIXTURE = {
     "patched": [pytest.mark.builds, pytest.mark.nightly, pytest.mark.xdist_group("build")],
 }
 
-# These tests need Kubernetes or long builds of their own, so they run only if their file is named.
-collect_ignore = ["release/test_arm64.py", "release/test_dependent.py", "deployment/test_kubernetes.py"]
+# These tests need Kubernetes, long builds or the previous release, so they run only if their file is named.
+collect_ignore = [
+    "release/test_arm64.py",
+    "release/test_dependent.py",
+    "release/test_upgrade.py",
+    "deployment/test_kubernetes.py",
+]
 
 
 @pytest.hookimpl(tryfirst=True)
