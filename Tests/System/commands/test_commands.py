@@ -1,6 +1,6 @@
 """The client commands as a script or a person at a terminal uses them: what they print, and their exit statuses.
 
-A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+A stamp or ETag such as "0.42" is "generation.value". A new node holds 0.42. `await_writable` writes 42.
 `start` names its nodes n1, n2 and so on.
 """
 
@@ -41,7 +41,7 @@ def test_the_json_of_a_failed_status_is_not_healthy(arguments, reason):
     assert failure["reason"] == reason
 
 
-@pytest.mark.parametrize("command", ["get", "set 1 --force", "status", "history", "members", "health"])
+@pytest.mark.parametrize("command", ["get", "set 1", "status", "history", "members", "health"])
 def test_the_json_of_a_command_at_another_cluster_has_that_reason(node, command):
     failure = json.loads(unum(f"{command} --json --cluster other {node.url}").stdout)
 
@@ -58,7 +58,8 @@ def test_a_write_with_too_few_copies_is_applied_and_has_its_own_exit_status(star
 
     assert result.returncode == ExitStatus.NOT_AS_ASKED
     assert result.stderr.startswith("unum: Written: 1 of the ")
-    assert unum(f"get {node.url} --json").stdout == '{"generation":1,"state":"ready","text":"-5","value":-5}\n'
+    expected = f'{{"generation":{node.stamp().generation},"state":"ready","text":"-5","value":-5}}\n'
+    assert unum(f"get {node.url} --json").stdout == expected
 
 
 def test_the_json_of_a_write_with_too_few_copies_has_its_receipt(start):
@@ -85,7 +86,7 @@ def test_a_write_that_may_have_been_applied_is_not_repeated_on_the_next_node(sta
 
     # The first node dies before it responds.
     write = spawn(f"set 5 {first.url} {second.url} --wait 2 --timeout 300s")
-    until(lambda: first.etag() == "4.5")  # The two writes above took the generations 2 and 3.
+    until(lambda: first.value() == "5")
     first.kill()
     assert write.wait(DEFAULT_TIMEOUT) == ExitStatus.UNKNOWN_OUTCOME
     assert "unknown" in write.output()
@@ -163,7 +164,7 @@ def test_a_command_that_needs_a_quorum_says_what_is_missing(start, options, miss
     node = start(*options, disk=True)
     until(node.is_ready)
 
-    for arguments in ("add 1", "set 1 --if 0.42 --timeout 1s", "get --linearizable"):
+    for arguments in ("add 1", "set --bit 0 on", "set 1 --if 0.42 --timeout 1s", "get --linearizable"):
         result = unum(f"{arguments} {node.url}")
         assert missing in assert_fails(result, ExitStatus.FAILURE)
 
@@ -194,14 +195,15 @@ def test_watch_exits_when_its_reader_closes_the_pipe(node, spawn):
 def test_a_watch_that_changes_nodes_skips_older_stamps(start, spawn):
     first = start().await_writable()
     second = start().await_writable()
-    first.write(6)  # The stamp 2.6.
+    seen = first.write(6)
     watch = spawn(f"watch {first.url} {second.url}", bash_wrapper('exec "$@" 2> /dev/null'))
     until(lambda: watch.output().endswith("6\n"))
 
     first.kill()
     second.await_watchers(1)
-    second.write(3)  # The older stamp 2.3.
-    second.write(9)  # The newer stamp 3.9.
+    second.ask(f"POST /notify/3/{seen.generation - 1}")
+    assert second.value() == "3"
+    second.write(9)
 
     until(lambda: watch.output().endswith("6\n9\n"))
 

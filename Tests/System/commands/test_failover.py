@@ -201,7 +201,7 @@ def test_a_denied_write_does_not_go_on_to_another_cluster(start, tmp_path, token
     until(lambda: shop.is_ready() and staging.is_ready())
     token_option = f"--token-file {write_secret(tmp_path / 'tokens', tokens)}" if tokens else ""
 
-    result = unum(f"set 1 --force {token_option} {shop.url} {staging.url}")
+    result = unum(f"set 1 {token_option} {shop.url} {staging.url}")
 
     assert result.returncode == ExitStatus.FAILURE
     assert staging.value() == "42"

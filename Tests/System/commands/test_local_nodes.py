@@ -121,7 +121,7 @@ def test_an_error_says_where_the_address_came_from(host):
     assert "/etc/default/unum" in assert_fails(from_file, ExitStatus.NO_RESPONSE)
 
     # Errors also say where a wrong cluster name came from.
-    for command in ("set 1 --force", "status", "lock -- true", "watch", "health"):
+    for command in ("set 1", "status", "lock -- true", "watch", "health"):
         result = unum_on(host, command, CLUSTER_NAME="foreign")
         assert "CLUSTER_NAME=foreign" in result.stdout + result.stderr, result
 

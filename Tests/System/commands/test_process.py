@@ -278,12 +278,12 @@ def test_systemd_is_notified_of_the_start_each_change_and_the_stop(start, tmp_pa
         write = node.ask("POST /set/5")
         assert write.status == 200
         peer = start("--join", node.address)
-        systemd.await_message("STATUS=Value 5, generation 1; 2 of 2 members active")
+        systemd.await_message(f"STATUS=Value 5, written {write.stamp.written}; 2 of 2 members active")
 
         peer.kill()
         until(lambda: "1 of 2 members active; down or unreachable: n2" in systemd.receive())
         systemd.await_message(
-            "STATUS=Value 5, generation 1; 1 of 2 members active. "
+            f"STATUS=Value 5, written {write.stamp.written}; 1 of 2 members active. "
             "Alarm cut_off: n1 cannot reach n2, so its value may be out of date"
         )
 

@@ -167,9 +167,9 @@ def test_a_second_node_with_another_initial_value_is_ignored_until_it_gets_a_wri
     watch = spawn(f"watch {configured.url} {unconfigured.url}")
     until(lambda: watch.output().startswith("0\n"))
 
-    unconfigured.await_writable()  # This writes 42 as generation 1.
+    unconfigured.await_writable()  # This writes 42.
     until(lambda: watch.output().startswith("0\n42\n"))
-    assert unconfigured.etag() == "1.42"
+    assert unconfigured.stamp().generation > 0
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="a PID namespace needs root")

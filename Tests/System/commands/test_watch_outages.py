@@ -5,10 +5,12 @@ A watch without an address finds its node in the config file /etc/default/unum. 
 """
 
 import contextlib
+import time
 
 import pytest
 
 from unum_harness.commands import unum, write_secret
+from unum_harness.stamp import Stamp, generation_at
 from unum_harness.tools.notify_socket import NotifySocket
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
@@ -41,8 +43,8 @@ def add_setting(host, setting):
 
 def test_a_watch_follows_a_cluster_that_has_lost_its_value(host, spawn, file):
     node = host.start("--size", "1")
-    node.write(5)
-    node.write(1)  # Generation 2.
+    lost_generation = generation_at(time.time() + 3600)
+    node.ask(f"POST /notify/1/{lost_generation}")
     watch = spawn(f"watch --file {file}", host.nsenter)
     await_value(file, 1)
 
@@ -51,9 +53,9 @@ def test_a_watch_follows_a_cluster_that_has_lost_its_value(host, spawn, file):
     await_value(file, 42)
     assert "the cluster has lost" in watch.output()
 
-    # The watch accepts generation 1, although it has seen generation 2 before.
+    # The watch accepts a lower generation than the one that it has seen before.
     write = unum("set 0 --etag", wrapper=host.nsenter)
-    assert write.stdout == "1.0\n"  # Generation 1, value 0.
+    assert Stamp.parse(write.stdout).generation < lost_generation
     await_value(file, 0)
 
 

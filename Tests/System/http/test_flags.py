@@ -2,7 +2,7 @@
 example of a rollout.
 
 The flag `on` is true unless the value is 0. The flag `rollout` reads the value as a percentage of users. A stamp is
-written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
+written as "generation.value". A new node holds 0.42.
 """
 
 import hashlib
@@ -224,7 +224,8 @@ def test_providers_learn_that_their_node_is_cut_off(start, sdk):
     other = start(without_size=True).await_writable()
     node = await_ready(start("--join", other.address))
     client = sdk(node)
-    assert client.get_boolean_details("on", default_value=False).flag_metadata == {"state": "ready", "generation": 1}
+    ready = {"state": "ready", "generation": other.stamp().generation}
+    assert client.get_boolean_details("on", default_value=False).flag_metadata == ready
     old_etag = node.ask(f"POST {FLAGS}").headers["etag"]
     events = node.watch("?flags")
     assert_initial_events(events)
@@ -233,7 +234,7 @@ def test_providers_learn_that_their_node_is_cut_off(start, sdk):
 
     assert next(events)["data"] == {"state": "cut_off"}
     assert next(events) == REFETCH_EVENT
-    cut_off = {"state": "cut_off", "generation": 1}
+    cut_off = ready | {"state": "cut_off"}
     assert client.get_boolean_details("on", default_value=False).flag_metadata == cut_off
     bulk = node.ask(f"POST {FLAGS}", f"If-None-Match: {old_etag}")
     assert bulk.status == 200
@@ -319,7 +320,7 @@ def test_the_etag_of_a_bulk_evaluation_depends_on_the_user_and_the_value(node):
 
 
 @pytest.mark.parametrize(
-    "header", [None, "Last-Event-ID: 999999.5"], ids=["a new client", "the cluster has started over"]
+    "header", [None, f"Last-Event-ID: {3 * 10**15}.5"], ids=["a new client", "the cluster has started over"]
 )
 def test_the_advertised_stream_asks_for_a_refetch_after_each_write(node, header):
     [stream] = node.ask(f"POST {FLAGS}").json["eventStreams"]

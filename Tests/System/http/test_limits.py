@@ -3,8 +3,7 @@
 Each `source` address of a connection counts as a different client.
 
 A client is greedy if it holds more than its share of the connections. Beyond its limit, a node has a few spare
-connections, which let health probes in. A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after
-`await_writable`.
+connections, which let health probes in. A stamp is written as "generation.value". A new node holds 0.42.
 """
 
 import contextlib
@@ -16,7 +15,6 @@ import pytest
 
 from unum_harness.client import ACCEPT_JSON, Problem, parse_metrics, request
 from unum_harness.project import memory_limit_mib
-from unum_harness.stamp import Stamp
 from unum_harness.tools.crowds import EVALUATE_FLAG, SPARE_CONNECTIONS, WORST_REQUESTS, peak_with_all_connections_in_use
 from unum_harness.waiting import until
 
@@ -147,8 +145,10 @@ def test_an_applied_write_is_acknowledged_even_if_its_connection_is_evicted_at_t
 
     status_lines = [writer.input.readline() for writer in writers]
     acknowledged = [line for line in status_lines if line.startswith(b"HTTP/1.1 200")]
-    # Each applied write has added a generation, so this shows that none was applied without a response.
-    assert newcomers[-1].ask("GET /get").stamp == Stamp(generation=1 + len(acknowledged), value=5)
+    # No write was applied without a response. `await_writable` has made the first.
+    metrics = parse_metrics(newcomers[-1].ask("GET /metrics").text)
+    assert metrics["unum_sets_total"] == 1 + len(acknowledged)
+    assert metrics["unum_value"] == 5
 
 
 def test_without_idle_connections_the_slowest_request_is_evicted_with_503(start):
@@ -333,8 +333,9 @@ def test_a_client_that_half_closes_after_many_requests_gets_every_response(start
     for _ in range(count):
         assert connection.response().status == 200
     assert connection.read_to_end() == b""
-    # `await_writable` and the waiting write have made the first two generations.
-    assert node.stamp() == Stamp(generation=2 + count, value=1)
+    # The first two are the write of `await_writable` and the waiting write.
+    assert node.metrics()["unum_sets_total"] == 2 + count
+    assert node.value() == "1"
 
 
 def test_a_connection_is_released_in_whatever_state_the_client_closes_it(start):

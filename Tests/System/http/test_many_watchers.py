@@ -1,7 +1,4 @@
-"""Many streams and long polls on one node: each gets the last value, and they do not starve other clients.
-
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
-"""
+"""Many streams and long polls on one node: each gets the last value, and they do not starve other clients."""
 
 import contextlib
 import selectors
@@ -34,22 +31,31 @@ def test_a_node_responds_while_writes_from_another_node_keep_its_streams_busy(st
         assert stream.head().status == 200
         streams.append(stream)
 
+    written = []
+
+    def write():
+        written.append(writer.ask("POST /set/1").stamp)
+
+    def has_got_500_writes():
+        return len(written) >= 500 and node.stamp() >= written[499]
+
     # Probe during 500 writes. The writes stop only after the loop, so a probe that they starve times out.
-    with draining(streams), repeating(lambda: writer.ask("POST /set/1"), interval=0.002):
-        while node.stamp().generation < 500:
+    with draining(streams), repeating(write, interval=0.002):
+        while not has_got_500_writes():
             assert node.ask("GET /livez").status == 200
 
 
 def test_every_watcher_gets_the_write_that_came_just_before_a_stop(start):
     node = start().await_writable()
+    before = node.stamp()
     streams = [node.watch() for _ in range(300)]
-    polls = [node.connect().send("GET /get?after=1.42&wait=300s") for _ in range(300)]
+    polls = [node.connect().send(f"GET /get?after={before}&wait=300s") for _ in range(300)]
     node.await_watchers(len(streams) + len(polls))
 
-    node.write(7)
+    written = node.write(7)
     node.process.terminate()
 
     for stream in streams:
-        assert [event["id"] for event in stream] == ["1.42", "2.7"]
+        assert [event["id"] for event in stream] == [str(before), str(written)]
     for poll in polls:
         assert poll.response().successful_text == "7"

@@ -51,8 +51,7 @@ def test_nodejs_reads_writes_and_follows_a_cluster_that_starts_over(nodejs, netw
         until(lambda: tuple(follower.output().split()) == values)
 
     await_followed("42")
-    # No plain write reaches the generation of a forced one.
-    fetch("POST", "/set/7?force&wait=all")
+    fetch("POST", "/set/7?wait=all")
     assert fetch("GET", "/get") == "7"
     await_followed("42", "7")
 

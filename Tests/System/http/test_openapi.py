@@ -1,6 +1,6 @@
 """Compares the OpenAPI document with a node's responses, and runs third-party clients against a node.
 
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
+A stamp is written as "generation.value". A new node holds 0.42. `await_writable` writes 42.
 """
 
 import dataclasses
@@ -17,6 +17,7 @@ import pytest
 
 from unum_harness.client import ACCEPT_JSON
 from unum_harness.commands import run
+from unum_harness.stamp import Stamp
 from unum_harness.waiting import until
 
 METHODS = {"get", "post", "put"}
@@ -86,6 +87,12 @@ def test_the_document_lists_the_methods_that_each_path_allows(node, document):
         assert documented == allowed - {"head", "options"}, path
 
 
+def test_the_document_has_the_version_of_the_node(node, document):
+    [member] = node.members()
+
+    assert document["info"]["version"] == member["version"]
+
+
 def test_the_document_lists_json_before_other_media_types(operations):
     for operation in operations:
         for response in operation.responses.values():
@@ -150,7 +157,7 @@ def assert_response_is_documented(document, operation, node, query="", header=No
         ("?cluster=other", None),
         ("?wait=1", None),
         ("?wait=2&timeout=1ms", None),
-        ("?after=99999999.1&wait=1ms", None),
+        (f"?after={3 * 10**15}.1&wait=1ms", None),
         ("", "If-None-Match: *"),
         ("", "Sec-Fetch-Site: cross-site"),
     ],
@@ -167,8 +174,9 @@ def test_each_response_of_a_node_with_tokens_is_documented(start, document, oper
         assert_response_is_documented(document, operation, with_tokens)
 
 
-def test_each_response_is_documented_while_a_timer_runs(start, document, operations):
-    node = start().await_writable()
+@pytest.mark.parametrize("options", [[], ["--voters", "n1"]], ids=["without voters", "with voters"])
+def test_each_response_is_documented_while_a_timer_runs(start, document, operations, options):
+    node = start(*options, disk=True).await_writable()
     timed_write = node.ask("POST /set/1?for=1h")
     assert timed_write.status == 200
 
@@ -214,14 +222,15 @@ def test_no_read_changes_the_stamp_whatever_its_parameters(start, operations):
     # A sample, to show that the parameters were found.
     assert {"seen", "after", "force", "failing"} <= query_names
     reads = [operation for operation in operations if not operation.path.startswith(("/set", "/add", "/notify"))]
-    newer_stamp = "9.666"
+    before = node.stamp()
+    newer_stamp = Stamp(before.generation + 1, value=666)
     headers = [f'If-None-Match: "{newer_stamp}"', f"Last-Event-ID: {newer_stamp}"]
 
     for read in reads:
         for name, value in itertools.product(query_names, [newer_stamp, ""]):
             node.connect().send(read.line(f"?{name}={value}"), *headers).head()
             node.disconnect()
-        assert node.etag() == "1.42", read.path
+        assert node.stamp() == before, read.path
 
 
 def test_httpx_sse_follows_a_stream_that_is_idle_for_longer_than_its_timeout(start):
@@ -233,7 +242,7 @@ def test_httpx_sse_follows_a_stream_that_is_idle_for_longer_than_its_timeout(sta
         events = list(itertools.islice(source.iter_sse(), 2))
 
     assert [event.event for event in events] == ["value", "value"]
-    assert [event.id for event in events] == ["0.42", "1.5"]
+    assert [event.id for event in events] == ["0.42", node.etag()]
     assert [event.json()["value"] for event in events] == [42, 5]
 
 

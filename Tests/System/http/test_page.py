@@ -2,8 +2,8 @@
 
 The tests save screenshots of the page's states in their temporary directories, for people to look at.
 
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. In a script for
-`evaluate_all`, `it` is each element that the selector finds.
+A stamp is written as "generation.value". A new node holds 0.42. In a script for `evaluate_all`, `it` is each element
+that the selector finds.
 """
 
 import contextlib
@@ -12,6 +12,7 @@ import functools
 import http.server
 import re
 import sys
+import time
 
 import pytest
 from selenium.webdriver.common.by import By
@@ -20,7 +21,7 @@ from selenium.webdriver.common.keys import Keys
 from unum_harness.certificates import tls_options
 from unum_harness.commands import require_tool, run
 from unum_harness.project import PROGRAM
-from unum_harness.stamp import Stamp, Timer
+from unum_harness.stamp import Timer, generation_at
 from unum_harness.tools.browser import Browser, colour_name
 from unum_harness.waiting import repeating, until
 
@@ -92,6 +93,13 @@ class Page(Browser):
     def member_rows(self):
         cell_texts = "[...it.querySelectorAll('td:not(.more)')].map(cell => cell.innerText)"
         return [MemberRow(*cells) for cells in self.evaluate_all("#rows tr", cell_texts)]
+
+    def member_column(self, heading):
+        index = self.evaluate_all("#members th", "it.textContent").index(heading)
+        return self.evaluate_all("#rows tr", f"it.cells[{index}].textContent")
+
+    def history_headings(self):
+        return [heading.text for heading in self.select_all("#history th") if heading.is_displayed()]
 
     def content_width(self):
         return self.execute_script("return document.documentElement.scrollWidth")
@@ -188,19 +196,53 @@ def test_a_write_that_a_dead_member_misses_is_shown_as_written(start, browse):
     until(lambda: page.receipt.text == "Written, on 2 of 3 nodes.")
 
 
-def test_the_page_can_force_a_write(start, browse):
-    node = start().await_writable()
+def test_the_page_says_when_the_value_was_written(start, browse, tmp_path):
+    node = start(name="a", without_size=True)
+    start("--join", node.address, name="b")
     page = browse(node.url)
-    checkbox = page["force"]
-    until(checkbox.is_displayed)
-    assert checkbox.size["width"] < 30, "a stretched checkbox would be far from its label"
+    page.await_colours("green", "green")
+    assert page.value_origin.text.startswith("Generation 0")
+    assert page.member_column("Written") == ["–", "–"]
 
-    checkbox.click()
-    page.write(7)
+    page.write(1)
 
-    page.await_value(7)
-    # The generation of a forced write is the Unix time in milliseconds.
-    assert re.fullmatch(r"\d{13}\.7", node.etag())
+    page.await_value(1)
+    stamp = node.stamp()
+    until(lambda: page.value_origin.text == f"Written {stamp.written}, written here")
+    until(lambda: page.copies.text == f"Value 1, written {stamp.written}: on 2 of 2 nodes.")
+    until(lambda: page.member_column("Written") == [stamp.written] * 2)
+    page.open_history()
+    until(lambda: "written by 127.0.0.1" in page.history.text)
+    assert page.history_headings() == ["Time", "Value", "Origin", "Outcome"]
+    page.save_screenshot(tmp_path / "written.png")
+
+
+def test_the_history_has_the_time_of_a_write_and_not_of_its_arrival(start, browse):
+    node = start()
+    an_hour_ago = generation_at(time.time() - 3600)
+    node.ask(f"POST /notify/1/{an_hour_ago}")
+    page = browse(node.url)
+
+    page.open_history()
+
+    local_time = page.execute_script(f"return new Date({an_hour_ago // 1000}).toLocaleString()")
+    until(lambda: page.evaluate_all("#entries td", "it.textContent")[:2] == [local_time, "1"])
+
+
+def test_with_voters_the_page_shows_a_generation_even_if_it_could_be_a_time(start, browse, tmp_path):
+    generation = generation_at(time.time())
+    node = start("--voters", "a", "--initial", f"{generation - 1}.0", name="a", disk=True).await_writable()
+    assert f"Generation {generation}<" in served_html(node, before="<script")
+
+    page = browse(node.url)
+
+    until(lambda: page.value_origin.text == f"Generation {generation}, written here")
+    until(lambda: page.copies.text == f"Value 42, generation {generation}: on 1 of 1 nodes.")
+    until(lambda: page.member_column("Generation") == [str(generation)])
+    page.open_history()
+    until(lambda: f" {generation} 42 written by " in page.history.text)
+    assert page.history_headings() == ["Time", "Generation", "Value", "Origin", "Outcome"]
+    page.save_screenshot(tmp_path / "generation.png")
 
 
 def test_two_pages_follow_a_write_and_a_crash_without_console_errors(local_nodes, start, browse):
@@ -237,7 +279,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     assert node.ask("POST /set/1?for=2h&then=-7").status == 200
     assert re.search(r"Timer: (2h|1h 59m) .*left, then -7\.", served_html(node, before="<script"))
     page = browse(node.url)
-    until(lambda: page.value_origin.text == "Generation 2, written here")
+    until(lambda: page.value_origin.text == f"Written {node.stamp().written}, written here")
 
     # Disable the page's `show` function, so that no status from the node updates the countdown.
     page.execute_script("window.realShow = show; show = () => {}")
@@ -250,8 +292,7 @@ def test_the_page_counts_down_by_itself_and_shows_the_end_of_a_timed_write(start
     until(lambda: page.value.text == "-7" and page.countdown.text == "")
 
     page.execute_script("show = realShow")
-    # Each timed write takes two generations: the first has taken 2 and 3, and the second 4 and 5.
-    until(lambda: page.value_origin.text == "Generation 5, the end of a timed write")
+    until(lambda: page.value_origin.text == f"Written {node.stamp().written}, the end of a timed write")
     page.open_history()
     until(lambda: "1 (for 2h, then -7)" in page.history.text)
     until(lambda: "the end of a timed write" in page.history.text)
@@ -291,10 +332,11 @@ def test_a_timed_write_can_be_made_and_cancelled_on_a_phone(start, browse, tmp_p
     # A plain write cancels the timer only if the user confirms.
     page.value_input.send_keys("5")
     submit_and_get_timer_warning(page).dismiss()
-    assert node.stamp() == Stamp(generation=2, value=1, timer=Timer(milliseconds=90 * 60_000, then=-2))
+    assert node.stamp().value == 1
+    assert node.stamp().timer == Timer(milliseconds=90 * 60_000, then=-2)
     submit_and_get_timer_warning(page).accept()
-    # Generation 3 was reserved for the end of the timer.
-    until(lambda: node.stamp() == Stamp(generation=4, value=5))
+    until(lambda: node.value() == "5")
+    assert node.stamp().timer is None
 
     # The history fits the screen.
     page.open_history()
@@ -310,8 +352,6 @@ def test_with_voters_the_page_offers_add_compare_and_swap_and_linearizable_reads
     page = browse(node.url)
     until(page["add"].is_displayed)
     until(lambda: "a proposes" in page.voters.text)
-    assert not page["force"].is_displayed()
-    assert "Force" not in page["write"].text
 
     # Add 3 to the initial 42.
     page.value_input.send_keys("3")
@@ -529,6 +569,7 @@ def test_hidden_tabs_hold_no_connection_and_catch_up_when_they_are_shown(start, 
 
 def test_a_write_that_gets_no_connection_times_out_and_is_never_sent(start, browse):
     node = start().await_writable()
+    before = node.stamp()
     page = browse(node.url)
     page.await_writable()
     # Together with the page's own stream, these streams use all of the browser's connections.
@@ -540,7 +581,7 @@ def test_a_write_that_gets_no_connection_times_out_and_is_never_sent(start, brow
 
     # Free one connection. If the write were still queued, the browser would send it before this read.
     page.execute_script("await streams[0].body.cancel(); await fetch('/get')")
-    assert node.etag() == "1.42"
+    assert node.stamp() == before
 
 
 def test_the_page_says_when_its_node_is_gone_and_is_healthy_again_when_it_returns(network, browse):
@@ -563,23 +604,23 @@ def test_the_page_says_when_its_node_is_gone_and_is_healthy_again_when_it_return
 def test_the_page_resets_when_another_node_takes_over_its_address(network, browse, new_cluster, remaining_input):
     host = network.join("10.0.0.1/24")
     old = host.start("--cluster", "staging", name="old").await_writable()
-    old.write(7)
+    stamp = old.write(7)
     page = browse(old.url)
-    until(lambda: page.value_origin.text == "Generation 2, written here" and page.value_input.is_displayed())
+    until(lambda: page.value_origin.text.startswith(f"Written {stamp.written}") and page.value_input.is_displayed())
     page.value_input.send_keys("5")
 
     old.kill()
-    new = host.start("--cluster", new_cluster, name="new").await_writable()
+    new = host.start("--cluster", new_cluster, name="new")
 
     until(lambda: page.evaluate_all("h1", "it.innerText") == [f"{new_cluster} new"])
-    until(lambda: page.value_origin.text == "Generation 1, written here")
+    until(lambda: page.value_origin.text.startswith("Generation 0"))
     until(lambda: "NewVal: 7" not in page.node_log.text)
     # What the user has typed is kept only if the cluster is the same.
     assert page.typed_value() == remaining_input
 
     page.value_input.clear()
     page.write(1)
-    until(lambda: new.etag() == "2.1")
+    until(lambda: new.value() == "1")
 
 
 # Fails all reads, and keeps the response to the last write in `writeResponse`.
@@ -608,14 +649,14 @@ def test_a_write_is_refused_if_the_page_has_not_noticed_that_its_node_was_replac
     page.await_writable()
     page.execute_script(BLOCK_READS)
     old.kill()
-    new = host.start("--cluster", new_cluster).await_writable()
+    new = host.start("--cluster", new_cluster)
 
     page.write(1)
 
     until(lambda: shows_error(page.receipt))
     # The write names the page's stamp and cluster. The new node is behind (503), or in another cluster (409).
     assert page.execute_script("return writeResponse.status") == status
-    assert new.etag() == "1.42"
+    assert new.etag() == "0.42"
 
 
 # Appearance
@@ -647,7 +688,9 @@ def test_without_javascript_the_page_has_the_value_and_the_members(start, browse
     page = browse(node.url, setScriptExecutionDisabled={"value": True})
 
     assert page.value.text == "42"
+    assert page.value_origin.text == f"Written {node.stamp().written}"
     assert "lonely" in page.member_table.text
+    assert page.member_column("Written") == [node.stamp().written]
 
 
 # Tokens
@@ -677,7 +720,7 @@ def test_the_page_asks_for_the_token_that_it_needs(start, browse):
     page.write(7)
     until(lambda: "needs a token with the scope write" in page.receipt.text)
     controls = page.evaluate_all("input, #write button:not([hidden])", "it.id || it.textContent")
-    assert controls == ["token", "new", "for", "then", "force", "Write"]
+    assert controls == ["token", "new", "for", "then", "Write"]
 
     page.enter_token(write_token)
     page.value_input.clear()
@@ -696,10 +739,27 @@ def test_the_history_shows_an_admin_who_has_written(start, browse):
     until(lambda: "written by 127.0.0.1 as alice" in page.history.text)
 
     # The notifier's name, "<b>x", must show as text.
-    node.ask("POST /notify/43/1?notifier=%3Cb%3Ex", BEARER)
+    node.ask(f"POST /notify/43/{generation_at(time.time())}?notifier=%3Cb%3Ex", BEARER)
     notify_entry = r"43 brought by <b>x.*\n"
-    write_entry = r".* 42 written by .* overwritten by 1.43\n"
+    write_entry = r".* 42 written by .* unknown\n"
     until(lambda: re.search(notify_entry + write_entry, page.history.text))
+
+
+def test_the_history_names_the_earlier_write_to_which_a_write_has_lost(start, browse):
+    # Only a generation that is ahead of the clock lets an earlier write win.
+    ahead = start(without_size=True)
+    ahead.ask(f"POST /notify/1/{generation_at(time.time() + 3600)}")
+    earlier = until(lambda: ahead.write(0))
+    node = start(without_size=True)
+    until(lambda: node.write(1))
+    start("--join", f"{ahead.address},{node.address}")
+    page = browse(node.url)
+
+    page.open_history()
+
+    local_time = page.execute_script(f"return new Date({earlier.generation // 1000}).toLocaleString()")
+    outcome = f"overwritten by 0, written {local_time}"
+    until(lambda: page.evaluate_all("#entries td.overwritten", "it.textContent") == [outcome])
 
 
 @pytest.fixture
@@ -731,7 +791,7 @@ def test_the_page_forgets_a_token_that_needs_tls_and_says_so(page_on_plain_port)
     assert page.execute_script("return sessionStorage.length") == 0
 
 
-# Pages of other sites. The tests replace NODE and TOKEN in them, and their scripts set `window.result`.
+# Pages of other sites. The tests replace NODE, TOKEN and LATER, a generation, in them. They set `window.result`.
 
 
 @pytest.fixture
@@ -762,7 +822,7 @@ HOSTILE_PAGE = """<!doctype html>
   }
 
   const attempts = [attempt("/get")];
-  for (const path of ["/set/669", "/notify/670/99", "/get?seen=99.671", "/history"]) {
+  for (const path of ["/set/669", "/notify/670/LATER", "/get?seen=LATER.671", "/history"]) {
     for (const method of ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]) {
       attempts.push(attempt(path, { method, mode: "cors" }));
       attempts.push(attempt(path, { method, mode: "no-cors" }));
@@ -776,12 +836,14 @@ HOSTILE_PAGE = """<!doctype html>
 
 def test_a_page_of_another_site_can_neither_read_nor_write(start, site, browse, tmp_path):
     node = start().await_writable()
-    (tmp_path / "index.html").write_text(HOSTILE_PAGE.replace("NODE", node.url))
+    before = node.stamp()
+    html = HOSTILE_PAGE.replace("NODE", node.url).replace("LATER", str(before.generation + 1))
+    (tmp_path / "index.html").write_text(html)
 
     page = browse(site)
 
     assert await_result(page) == {"readablePaths": []}
-    assert node.etag() == "1.42"
+    assert node.stamp() == before
 
 
 ALLOWED_PAGE = """<!doctype html>
@@ -805,7 +867,7 @@ ALLOWED_PAGE = """<!doctype html>
   const flags = await ask("POST", "/ofrep/v1/evaluate/flags");
   const revalidation = await ask("POST", "/ofrep/v1/evaluate/flags", { "If-None-Match": flags.headers.get("ETag") });
   const write = await ask("POST", "/set/666").catch(() => "refused");
-  const futureRead = await ask("GET", "/get?seen=9.666");
+  const futureRead = await ask("GET", "/get?seen=LATER.666");
 
   window.result = {
     event: JSON.parse(event.data).type,
@@ -819,7 +881,8 @@ ALLOWED_PAGE = """<!doctype html>
 
 def test_a_page_of_an_allowed_site_can_read_but_cannot_write_even_with_a_token(start, site, browse, tmp_path):
     node = start("--allowed-origin", site, tokens=f"write {TOKEN}").await_writable(BEARER)
-    html = ALLOWED_PAGE.replace("NODE", node.url).replace("TOKEN", TOKEN)
+    before = node.stamp()
+    html = ALLOWED_PAGE.replace("NODE", node.url).replace("TOKEN", TOKEN).replace("LATER", str(before.generation + 1))
     (tmp_path / "index.html").write_text(html)
 
     page = browse(site)
@@ -831,4 +894,4 @@ def test_a_page_of_an_allowed_site_can_read_but_cannot_write_even_with_a_token(s
         "write": "refused",
         "futureRead": 503,
     }
-    assert node.etag() == "1.42"
+    assert node.stamp() == before

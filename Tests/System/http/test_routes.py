@@ -1,6 +1,6 @@
 """The responses of each route: statuses, reasons, headers, JSON and metrics.
 
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. A notify
+A stamp is written as "generation.value". A new node holds 0.42. `await_writable` writes 42. A notify
 (`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own. "G(T /" is a
 malformed request.
 """
@@ -13,11 +13,13 @@ from unittest.mock import ANY
 import pytest
 
 from unum_harness.client import ACCEPT_JSON, Problem
-from unum_harness.stamp import Stamp, Timer
+from unum_harness.stamp import Timer
 from unum_harness.waiting import until
 
 INT64_MIN = -(2**63)
 INT64_MAX = 2**63 - 1
+# A generation in the year 2049. It is above that of any write, but below the ceiling for notifies.
+LATER_GENERATION = 2_500_000_000_000_000
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT"])
@@ -34,13 +36,13 @@ INT64_MAX = 2**63 - 1
     ],
 )
 def test_a_write_returns_its_value_and_is_read_back(node, method, text, value):
-    # This write cancels any timer of an earlier test, whose end has reserved the next generation.
-    previous = node.write(0)
-    generation = previous.generation + 1
+    previous = node.stamp()
 
     write = node.ask(f"{method} /set/{text}")
     read = node.ask("GET /get")
 
+    generation = write.stamp.generation
+    assert generation > previous.generation
     for response in write, read:
         assert response.status == 200
         assert response.text == str(value)
@@ -64,7 +66,7 @@ def test_a_notify_is_merged_and_logged_with_its_notifier(start):
         assert reader.ask("GET /get").etag == expected_etag
 
     long_name = urllib.parse.quote("é" * 40)
-    response = node.ask(f"POST /notify/1/4?lineage=0123456789abcdefFEDCBA98765432100a1B&notifier={long_name}")
+    response = node.ask(f"POST /notify/1/4?notifier={long_name}")
     assert response.status == 200
 
     until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()))
@@ -89,7 +91,8 @@ def test_a_duration_may_have_a_fraction(start):
 
     response = node.ask("POST /set/1?for=1.5h&then=0")
 
-    assert response.stamp == Stamp(generation=2, value=1, timer=Timer(milliseconds=90 * 60_000, then=0))
+    assert response.stamp.value == 1
+    assert response.stamp.timer == Timer(milliseconds=90 * 60_000, then=0)
 
 
 def test_a_stream_omits_the_events_that_are_switched_off(start):
@@ -135,9 +138,7 @@ REQUESTS_BY_PROBLEM = {
         "POST /notify/7/-1",
         f"POST /notify/7/{2**64}",
         f"POST /notify/{INT64_MAX + 1}/3",
-        "POST /notify/7/3?wait=all",
-        "POST /notify/7/3?lineage=0",
-        "POST /notify/7/3?lineage=" + "g" * 36,
+        f"POST /notify/7/{LATER_GENERATION}?wait=all",
         "GET /get?after=x",
         "GET /get?after=1.1&wait=x",
         "GET /get?after=1.1&wait=301s",
@@ -164,6 +165,7 @@ REQUESTS_BY_PROBLEM = {
         "GET /openapi.json?x=1",
     ],
     Problem(400, "no_size"): ["POST /set/5?wait=majority"],
+    Problem(400, "no_voters"): ["POST /add/1", "POST /set/bit-3/on", "POST /set/bit-3/off?force"],
     # The ceiling is the highest generation that a node accepts.
     Problem(400, "generation_too_high"): [f"POST /notify/5/{2**64 - 1}"],
     Problem(503, "behind"): [f"GET /get?seen={2**63}.5", f"POST /set/5?seen={2**63}.5"],
@@ -179,7 +181,7 @@ REQUESTS_BY_PROBLEM = {
     Problem(409, "other_cluster"): [
         "GET /get?cluster=other",
         "POST /set/5?cluster=other",
-        "POST /notify/5/99999?cluster=other",
+        f"POST /notify/5/{LATER_GENERATION}?cluster=other",
         "GET /livez?cluster=other",
     ],
 }
@@ -346,6 +348,11 @@ def test_json_has_sorted_keys(node, line):
     assert json.dumps(body) == json.dumps(body, sort_keys=True)
 
 
+@pytest.mark.parametrize("query", ["", "?force"])
+def test_a_successful_write_has_only_the_stamp_in_its_json(node, query):
+    assert node.ask(f"POST /set/5{query}", ACCEPT_JSON).json.keys() == {"generation", "text", "value"}
+
+
 def test_probes_have_their_published_keys(node):
     assert node.ask("GET /livez", ACCEPT_JSON).json == {"alive": True}
     assert node.ask("GET /readyz", ACCEPT_JSON).json.keys() == {"ready", "reason"}
@@ -398,7 +405,7 @@ def test_a_stamp_comes_with_its_cluster_name_encoded_for_a_query(start):
 def test_the_state_header_changes_when_a_node_is_cut_off_but_not_when_it_drains(start):
     node = start("--drain", "600", without_size=True).await_writable()
     other = start("--join", node.address)
-    until(lambda: other.etag() == "1.42" and len(node.alive_addresses()) == 2)
+    until(lambda: other.etag() == node.etag() and len(node.alive_addresses()) == 2)
 
     node.process.terminate()
     until(lambda: node.ask("GET /readyz").status == 503)
@@ -465,9 +472,11 @@ def test_untrusted_text_never_becomes_markup_in_the_page(start):
 
 
 def test_metrics_keep_large_integers_exact(node):
-    node.write(INT64_MAX)
+    stamp = node.write(INT64_MAX)
 
-    assert f"\nunum_value {INT64_MAX}\n" in node.ask("GET /metrics").text
+    text = node.ask("GET /metrics").text
+    assert f"\nunum_value {INT64_MAX}\n" in text
+    assert f"\nunum_generation {stamp.generation}\n" in text
 
 
 def test_metrics_have_the_content_type_of_prometheus(node):
@@ -514,7 +523,7 @@ def test_requests_are_counted_by_route_and_status(start):
     metrics = node.metrics()
     assert request_counts(metrics) == expected_counts
     assert metrics["unum_value"] == 5
-    assert metrics["unum_generation"] == 2
+    assert metrics["unum_generation"] == node.stamp().generation
     assert metrics["unum_sets_total"] == 2
     assert metrics["unum_ready"] == 1
     latency_counts = [metrics[series] for series in metrics if series.startswith("unum_http_request_seconds_count")]

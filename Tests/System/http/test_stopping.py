@@ -137,8 +137,7 @@ def test_a_new_connection_during_the_shutdown_is_either_served_or_refused(start,
 
     writers = [write] * 16
     with repeating(*writers):
-        # Each write adds a generation, so this waits until the node is under load.
-        until(lambda: node.stamp().generation > 200)
+        until(lambda: node.metrics()["unum_sets_total"] > 200, description="the node is under load")
         exit_status = node.stop()
         until(was_refused.is_set)
 

@@ -2,7 +2,7 @@
 
 Also what those requests get when their node stalls or shuts down.
 
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. A notify
+A stamp is written as "generation.value". A new node holds 0.42. `await_writable` writes 42. A notify
 (`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own. `?seen=`
 waits briefly for a stamp, and `?after=` for a greater one. On a write, `?wait=2` waits until two nodes have it.
 """
@@ -19,22 +19,24 @@ import pytest
 
 from unum_harness.client import ACCEPT_JSON, Connection, Problem, request
 from unum_harness.project import PROGRAM
-from unum_harness.stamp import Stamp
+from unum_harness.stamp import Stamp, generation_at
 from unum_harness.tools.strace import strace
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
 # How a client may send a stamp back: as the ETag, as an ETag that a proxy has changed, or without quotes.
 ETAG_SPELLINGS = ['"{}"', 'W/"{}"', '"{}-gzip"']
 SPELLINGS = [*ETAG_SPELLINGS, "{}"]
+# This generation is in the year 2065. No write reaches it, but it is not so high that a node calls it impossible.
+UNREACHABLE_STAMP = Stamp(generation=3 * 10**15, value=5)
 # On a single new node, these requests wait for longer than any test.
-LONG_POLL = "GET /get?after=99.9&wait=300s"
+LONG_POLL = f"GET /get?after={UNREACHABLE_STAMP}&wait=300s"
 WAITING_WRITE = "POST /set/7?wait=2&timeout=300s"
 # An empty comment in an event stream.
 HEARTBEAT = b":\n"
 
 
 def future_stamp(node, value=9):
-    """A stamp that the node does not have yet."""
+    """A stamp that the node does not have yet. The next write passes it."""
     return Stamp(node.stamp().generation + 5, value)
 
 
@@ -87,7 +89,8 @@ def test_a_node_refuses_requests_until_it_has_the_stamp_that_the_client_has_seen
     stream = node.watch(query)
     assert next(stream)["id"] == str(seen)
     write = node.ask("POST /set/1" + query)
-    assert write.stamp == Stamp(seen.generation + 1, value=1)
+    assert write.stamp.value == 1
+    assert write.stamp > seen
 
 
 def test_a_node_is_never_behind_a_stamp_of_generation_0(start):
@@ -190,7 +193,7 @@ def test_a_stream_with_after_has_only_newer_stamps_even_if_the_node_is_behind(no
     assert next(stream)["id"] == str(newer)
 
 
-@pytest.mark.parametrize("event_id", ["999999.5", "nonsense", f"{2**64 - 1}.5"])
+@pytest.mark.parametrize("event_id", [str(UNREACHABLE_STAMP), "nonsense", f"{2**64 - 1}.5"])
 def test_a_ready_node_sends_its_value_despite_a_higher_or_impossible_last_event_id(node, event_id):
     stream = node.watch("", f"Last-Event-ID: {event_id}")
 
@@ -251,10 +254,9 @@ def test_a_client_that_reads_slowly_skips_values_and_gets_the_newest(start):
     node = start().await_writable()
     stream = node.watch(receive_buffer=1024)
     abandoned_stream = node.connect(receive_buffer=1024).send("GET /watch")
-    write_count = 50_000
-    last_generation = 1 + write_count
 
-    node.write_many(write_count)
+    node.write_many(50_000)
+    last_generation = node.stamp().generation
     # The node must also release a stream that is closed while its buffers are full.
     abandoned_stream.close()
     node.await_watchers(1)
@@ -395,23 +397,47 @@ def test_a_write_with_too_few_copies_gets_504_and_stays_written(node):
     assert node.stamp() == response.stamp
 
 
-@pytest.mark.parametrize(
-    "generations_later, problem",
-    [
-        pytest.param(0, Problem(409, "overwritten"), id="a greater value wins in the same generation"),
-        pytest.param(50, Problem(504, "unknown"), id="a later stamp may or may not build on the write"),
-    ],
-)
-def test_a_write_fails_if_it_is_replaced_while_it_waits(node, generations_later, problem):
-    # This write cancels any timer of an earlier test, whose expiry would use up a generation.
-    previous = node.write(6)
-    generation = previous.generation + 1
-    writer = node.connect().send("POST /set/7?wait=2&timeout=2s", ACCEPT_JSON)
-    until(lambda: node.stamp() == Stamp(generation, value=7))
+def send_waiting_write(node, line=WAITING_WRITE):
+    """Sends a write, and returns its connection once the node has applied it."""
+    before = node.stamp()
+    writer = node.connect().send(line, ACCEPT_JSON)
+    until(lambda: node.stamp() > before)
+    return writer
 
-    notify(node, Stamp(generation + generations_later, value=8))
 
-    assert writer.response().problem == problem
+def test_a_waiting_write_is_unknown_if_a_stamp_without_an_age_replaces_it(node):
+    writer = send_waiting_write(node, "POST /set/1?wait=2&timeout=2s")
+
+    # A notify does not say when its value was written.
+    notify(node, future_stamp(node, value=0))
+
+    assert writer.response().problem == Problem(504, "unknown")
+
+
+def test_a_waiting_write_fails_if_it_loses_to_an_earlier_write(start):
+    # Only a generation that is ahead of the clock lets an earlier write win.
+    ahead = start(without_size=True)
+    notify(ahead, Stamp(generation_at(time.time() + 3600), value=1))
+    earlier = until(lambda: ahead.write(0))
+    node = start(without_size=True).await_writable()
+    writer = send_waiting_write(node, "POST /set/1?wait=3&timeout=300s")
+
+    start("--join", f"{ahead.address},{node.address}")
+
+    assert writer.response().problem == Problem(409, "overwritten")
+    assert node.stamp() == earlier
+
+
+def test_a_waiting_write_counts_members_that_hold_a_later_write(start):
+    node = start(without_size=True).await_writable()
+    writer = send_waiting_write(node, "POST /set/1?wait=3&timeout=300s")
+    other = start(without_size=True)
+    later = until(lambda: other.write(0))
+
+    start("--join", f"{other.address},{node.address}")
+
+    assert writer.response().status == 200
+    until(lambda: node.stamp() == later)
 
 
 # Clients that leave, and the slots for waiting requests
@@ -463,16 +489,10 @@ def small_node(start):
 
 
 def test_a_half_closed_writer_keeps_waiting_until_another_write_needs_its_slot(start, small_node):
-    def send_waiting_write():
-        expected = Stamp(small_node.stamp().generation + 1, value=7)
-        writer = small_node.connect().send(WAITING_WRITE, ACCEPT_JSON).half_close()
-        until(lambda: small_node.stamp() == expected)
-        return writer
-
-    writers = [send_waiting_write() for _ in range(WRITE_SLOTS)]
+    writers = [send_waiting_write(small_node).half_close() for _ in range(WRITE_SLOTS)]
 
     # One more write evicts the oldest.
-    send_waiting_write()
+    send_waiting_write(small_node)
     assert writers[0].response().problem == Problem(504, "too_few_copies")
 
     # The other writes keep waiting, and succeed when a second node joins.
@@ -480,13 +500,23 @@ def test_a_half_closed_writer_keeps_waiting_until_another_write_needs_its_slot(s
     assert writers[-1].response().status == 200
 
 
+def test_a_write_that_finds_no_slot_to_wait_in_is_refused_and_not_written(small_node):
+    for _ in range(WRITE_SLOTS):
+        send_waiting_write(small_node)
+    before = small_node.stamp()
+
+    response = small_node.ask("POST /set/8?wait=2", ACCEPT_JSON)
+
+    assert response.problem == Problem(503, "overloaded")
+    assert small_node.stamp() == before
+
+
 def test_watchers_and_waiting_reads_leave_a_slot_for_a_waiting_write(small_node):
     small_node.watch()
     assert small_node.ask("GET /watch", ACCEPT_JSON).problem == Problem(503, "overloaded")
-    unreachable_stamp = Stamp(generation=2**52, value=5)
-    readers = [small_node.connect().send(f"GET /get?seen={unreachable_stamp}", ACCEPT_JSON) for _ in range(20)]
+    readers = [small_node.connect().send(f"GET /get?seen={UNREACHABLE_STAMP}", ACCEPT_JSON) for _ in range(20)]
 
-    write = small_node.ask("POST /set/1?force&wait=all")
+    write = small_node.ask("POST /set/1?wait=all")
 
     assert write.status == 200
     for reader in readers:
@@ -515,7 +545,7 @@ def test_a_shutdown_ends_streams_and_responds_to_waiting_requests(start):
     poll = node.connect().send(LONG_POLL, ACCEPT_JSON)
     writer = node.connect().send(WAITING_WRITE, ACCEPT_JSON)
     node.await_watchers(2)
-    until(lambda: node.etag() == "2.7")
+    until(lambda: node.value() == "7")
 
     node.process.terminate()
 
@@ -550,6 +580,12 @@ def test_a_shutdown_closes_idle_connections_and_serves_requests_that_have_begun(
     assert node.process.wait(timeout=8) == 0
 
 
+def assert_only_write_was(node, value):
+    """Asserts that the node has applied one write after that of `await_writable`, and that it had this value."""
+    assert node.metrics()["unum_sets_total"] == 2
+    assert node.stamp().value == value
+
+
 def test_a_write_that_arrives_during_a_short_stall_is_applied_only_if_its_client_still_waits(start):
     node = start().await_writable()
     leaving = open_accepted_connection(node)
@@ -569,7 +605,7 @@ def test_a_write_that_arrives_during_a_short_stall_is_applied_only_if_its_client
     assert waiting.response().status == 200
     node.disconnect()
     await_connections_closed(node)
-    assert node.stamp() == Stamp(generation=2, value=8)
+    assert_only_write_was(node, value=8)
 
 
 def test_after_a_long_stall_each_open_or_queued_connection_refuses_a_write_and_ends_after_a_read(start):
@@ -591,7 +627,8 @@ def test_after_a_long_stall_each_open_or_queued_connection_refuses_a_write_and_e
         assert connection.ask("POST /set/7", ACCEPT_JSON).problem == Problem(503, "stalled")
     assert reader.ask("GET /get").status == 200
     assert reader.read_to_end() == b""
-    assert node.ask("POST /set/8").stamp == Stamp(generation=2, value=8)
+    assert node.write(8)
+    assert_only_write_was(node, value=8)
 
 
 def delay_timers(node):
@@ -616,7 +653,7 @@ def delay_timers(node):
 
 def test_a_write_is_refused_if_its_seen_stamp_arrives_only_after_a_stall(start):
     node = start().await_writable()
-    seen = Stamp(generation=9, value=9)
+    seen = future_stamp(node)
     # After a stall, the stamp races with the timer that ends the wait. Let the stamp win.
     delay_timers(node)
     writer = deliver(node, request(f"POST /set/1?seen={seen}"))

@@ -1,6 +1,6 @@
 """Access control: tokens and their scopes, revoked tokens, and the checks of requests from browsers.
 
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`. A notify
+A stamp is written as "generation.value". A new node holds 0.42. `await_writable` writes 42. A notify
 (`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own.
 """
 
@@ -20,6 +20,9 @@ ADMIN = f"Authorization: Bearer {TOKENS['admin']}"
 UNKNOWN_TOKEN = "Authorization: Bearer " + "z" * 24
 # A line of a token file. It keeps reads protected when READER's token is revoked.
 OTHER_READ_TOKEN = f"read {'y' * 24}\n"
+
+# A generation in the year 2049. It is above that of any write, but below the ceiling for notifies.
+LATER_GENERATION = 2_500_000_000_000_000
 
 PUBLIC_REQUESTS = ["GET /livez", "GET /readyz", "GET /openapi.json", "OPTIONS /set/5"]
 READS = [
@@ -87,7 +90,16 @@ def test_a_token_grants_its_own_scope_and_all_lower_ones(protected, token, read_
 
 
 @pytest.mark.parametrize(
-    "path", ["//set/5", "/set//5", "/set/5/", "/%73et/5", "/livez/../set/5", "http://a/set/5", "//notify/5/99999"]
+    "path",
+    [
+        "//set/5",
+        "/set//5",
+        "/set/5/",
+        "/%73et/5",
+        "/livez/../set/5",
+        "http://a/set/5",
+        f"//notify/5/{LATER_GENERATION}",
+    ],
 )
 def test_no_spelling_of_a_path_bypasses_the_tokens(protected, path):
     before = protected.stamp(READER)
@@ -253,20 +265,16 @@ def test_a_lagging_stream_gets_nothing_that_is_written_after_its_token_was_revok
         # The shortfalls are the ways in which an applied write fell short of the request.
         ("timeout=300s", True, 200, None),
         ("timeout=3s", False, 504, ["too_few_copies"]),
-        ("timeout=300s&force", True, 200, ["not_forced"]),
-        ("timeout=3s&force", False, 504, ["not_forced", "too_few_copies"]),
     ],
 )
 def test_a_waiting_write_whose_token_is_revoked_gets_its_outcome_but_not_the_value(
     start, query, peer_joins, status, shortfalls
 ):
     node = start(tokens=tokens_for("read", "write"), without_size=True).await_writable(WRITER)
-    # As a time in milliseconds, this generation is centuries ahead, so no write can be forced.
-    notify = node.ask(f"POST /notify/42/{10**13}", WRITER)
-    assert notify.status == 200
-    # Setting the bit turns 42 into 43, so the result would reveal the old value.
-    writer = node.connect().send(f"POST /set/bit-0/on?wait=2&{query}", WRITER, ACCEPT_JSON)
-    until(lambda: node.value(READER) == "43")
+    assert node.write(43, WRITER)
+    # The old value follows the timer, so the result would reveal it.
+    writer = node.connect().send(f"POST /set/1?for=1h&wait=2&{query}", WRITER, ACCEPT_JSON)
+    until(lambda: node.value(READER) == "1")
 
     node.reload("tokens", tokens_for("read"))
     until(lambda: node.ask("GET /get", WRITER).status == 401)

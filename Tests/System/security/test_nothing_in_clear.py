@@ -195,14 +195,10 @@ def encrypted_notify(
     value=7, generation=9, timer_ms=0, extra_plaintext=b"", key=KEY, cluster="unum", purpose="unum encrypted notify 1"
 ):
     """The body of an encrypted notify, as `NotifyBody.swift` describes it."""
-    lineage = bytes(16)
     value_after_timer = 0
-    tag = 0
     notifier = b"far"
-    # "65p" is a length byte, followed by the name padded to 64 bytes.
-    plaintext = struct.pack(
-        ">Q q 16s Q q H 65p", generation, value, lineage, timer_ms, value_after_timer, tag, notifier
-    )
+    # "x" is an unused zero byte. "65p" is a length byte, followed by the name padded to 64 bytes.
+    plaintext = struct.pack(">Q q 16x Q q 2x 65p", generation, value, timer_ms, value_after_timer, notifier)
 
     salt = secrets.token_bytes(16)
     nonce = secrets.token_bytes(12)
@@ -221,7 +217,7 @@ def post_notify(node, body):
 
 
 def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
-    node = start(keys=KEY).await_writable()
+    node = start(keys=KEY)
     valid = encrypted_notify(value=7, generation=9)
 
     for case, body, status in [
@@ -235,7 +231,7 @@ def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
         ("a generation that is too high", encrypted_notify(generation=2**64 - 1, timer_ms=1000), 400),
     ]:
         assert post_notify(node, body) == status, case
-    assert node.stamp() == Stamp(generation=1, value=42)
+    assert node.stamp() == Stamp(generation=0, value=42)
 
     # A later version may append fields. A replay is accepted, but changes nothing.
     newer = encrypted_notify(value=8, generation=9, extra_plaintext=b"of a later version")

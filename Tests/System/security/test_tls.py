@@ -1,6 +1,6 @@
 """Nodes that serve TLS: to Python, curl, openssl and our own commands, and while their certificates change.
 
-A stamp is written as "generation.value". A new node holds 0.42, and 1.42 after `await_writable`.
+A stamp is written as "generation.value". A new node holds 0.42.
 """
 
 import dataclasses
@@ -217,10 +217,11 @@ def test_sighup_loads_only_a_good_certificate_and_drops_no_connection(start_tls,
         assert served_serial(node) == GOOD.serial
 
     # The node has loaded the new token although it has refused the certificates.
-    assert old_connection.ask("POST /set/5", BEARER).status == 200
+    write = old_connection.ask("POST /set/5", BEARER)
+    assert write.status == 200
 
     # Open the stream only now, because a change of tokens ends all streams.
-    stream = connect_tls(node).send("GET /watch?after=1.5")
+    stream = connect_tls(node).send(f"GET /watch?after={write.stamp}")
     assert stream.head().status == 200
 
     replace_certificate(tmp_path, RENEWED)

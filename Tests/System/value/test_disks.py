@@ -1,6 +1,6 @@
 """No acknowledged write is missing from a node's disk, even if the node is killed or its system calls fail.
 
-A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+A stamp or ETag such as "0.42" is "generation.value". A new node holds 0.42. `await_writable` writes 42.
 `node.start()` kills a running node, and starts it again. A write gets the status 503 if it is refused, and 504 if its
 outcome is unknown.
 """
@@ -16,6 +16,7 @@ import pytest
 from unum_harness import alarms
 from unum_harness.commands import ExitStatus, Outcome, outcome, run, unum
 from unum_harness.hosts.loopback import ANY_PORTS
+from unum_harness.stamp import generation_at
 from unum_harness.tools.strace import FOREVER, attached, strace, syncs_take
 from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
 
@@ -89,7 +90,7 @@ def assert_start_fails(node):
 
 def trigger_disk_write(node):
     """Gives the node a newer value. Unlike /set, /notify responds without waiting for the disk."""
-    node.ask("GET /notify/9/9")
+    node.ask(f"GET /notify/9/{generation_at(time.time())}")
 
 
 # Crashes and restarts
@@ -199,16 +200,17 @@ def test_a_node_whose_disk_fails_later_refuses_writes_and_loses_none(host, data,
     node = host.start("--data", data, wrapper=wrapper)
     until(node.is_ready)
 
-    statuses = [node.ask(f"POST /set/{value}").status for value in range(5)]
+    responses = [node.ask(f"POST /set/{value}") for value in range(5)]
 
     # The write that hits the error may have reached the disk, so it gets 504. Later writes are refused with 503.
-    status_sequence = " ".join(map(str, statuses))
+    status_sequence = " ".join(str(response.status) for response in responses)
     assert re.fullmatch("(200 )+504( 503)+", status_sequence)
     assert node.ask("GET /readyz").status == 503
     assert node.ask("GET /get").status == 200
 
     node.start()
-    assert loaded_generation(node) >= statuses.count(200)
+    acknowledged = [response.stamp for response in responses if response.status == 200]
+    assert loaded_generation(node) >= acknowledged[-1].generation
 
 
 # `failed_reads` selects pread64 calls by their number. A copy has three blocks. One call reads a healthy copy, and each
@@ -217,19 +219,16 @@ def test_a_node_whose_disk_fails_later_refuses_writes_and_loses_none(host, data,
 def test_a_node_that_cannot_read_one_copy_uses_the_other(host, data, value_file, failed_reads):
     node = host.start("--data", data)
     until(node.is_ready)
-    write_count = 7
-    for value in range(write_count):
-        stamp = node.write(value)
-    assert stamp.generation == write_count
+    for value in range(7):
+        last_write = node.write(value)
 
     node.start(wrapper=failing_call("pread64", "EIO", when=failed_reads, paths=[value_file]))
 
-    assert loaded_generation(node) == write_count
+    assert loaded_generation(node) == last_write.generation
     assert "is incomplete" in node.log()
 
     # The blocks are readable again. The node must not mistake that for a modified file.
-    stamp = until(lambda: node.write(1))
-    assert stamp.generation == write_count + 1
+    assert until(lambda: node.write(1)) > last_write
 
 
 def test_a_file_that_cannot_be_read_is_reported_as_an_io_error(host, data, value_file):
@@ -275,6 +274,7 @@ def test_a_node_does_not_start_on_a_full_disk(host, data):
 )
 def test_a_failing_file_check_delays_writes_and_is_logged_once(start, data, value_file, calls, error, message):
     node = start("--data", data).await_writable()
+    before = node.stamp()
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         with injecting(node, calls, f"error={error}", value_file):
@@ -283,7 +283,7 @@ def test_a_failing_file_check_delays_writes_and_is_logged_once(start, data, valu
             until(lambda: message in node.log())
 
             assert not write.done()
-            assert node.etag() == "1.42"
+            assert node.stamp() == before
             assert value_file.read_bytes() == old_content
         assert write.result().status == 200
 
@@ -435,7 +435,7 @@ def test_the_error_for_another_users_token_file_suggests_chown(spawn, tmp_path):
 
 
 def start_with_backup(start):
-    """Starts a node that holds the stamp 2.6. Its directory `backup` is a copy of `data` from before that write."""
+    """Starts a node that has written 6. Its directory `backup` is a copy of `data` from before that write."""
     node = start(disk=True).await_writable()
     run("cp -R data backup", cwd=node.directory)
     assert node.write(6)
@@ -458,6 +458,7 @@ def start_with_backup(start):
 )
 def test_no_write_is_acknowledged_after_another_process_changes_the_file(start, change, reason):
     node = start_with_backup(start)
+    before = node.stamp()
     run(change, cwd=node.directory)
 
     first_write = node.ask("POST /set/7?wait=1")
@@ -468,7 +469,7 @@ def test_no_write_is_acknowledged_after_another_process_changes_the_file(start, 
     assert reason in first_write.text
     assert second_write.status == 503
     assert node.ask("GET /readyz").status == 503
-    assert node.etag() == "2.6"
+    assert node.stamp() == before
 
 
 def test_a_replaced_file_is_detected_on_a_network_file_system(start, data, tmp_path):

@@ -1,6 +1,6 @@
 """A cluster's initial value, and how the history and the log record who wrote each later value.
 
-A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+A stamp or ETag such as "0.42" is "generation.value". A new node holds 0.42. `await_writable` writes 42.
 `start` names its nodes n1, n2 and so on. /notify/<value>/<generation> gives a node a stamp directly. The history calls
 its sender a *notifier*.
 """
@@ -8,13 +8,16 @@ its sender a *notifier*.
 import datetime
 import json
 import re
+import time
 
 import pytest
 
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON
-from unum_harness.commands import ExitStatus, require_tool, run, unum, write_secret
+from unum_harness.commands import ExitStatus, assert_fails, require_tool, run, unum, write_secret
+from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import ENVIRONMENT, PROGRAM
+from unum_harness.stamp import Stamp, generation_at
 from unum_harness.waiting import until
 
 ALICE_TOKEN = "l" * 24
@@ -35,9 +38,21 @@ WAIT_FOR_BOTH_NODES = "wait=2&timeout=15s"
 
 
 def post(node, target, *headers, **options):
-    """Sends a write that must succeed. With the option `source=7`, it comes from 127.0.0.7."""
+    """Sends a write that must succeed, and returns its stamp. With the option `source=7`, it comes from 127.0.0.7."""
     response = node.ask(f"POST {target}", *headers, **options)
     assert response.status == 200, response.text
+    return response.stamp
+
+
+def notify(node, stamp, *headers, notifier="", **options):
+    """Offers the node a stamp, and returns that stamp."""
+    response = node.ask(f"POST /notify/{stamp.value}/{stamp.generation}?notifier={notifier}", *headers, **options)
+    assert response.status == 200, response.text
+    return stamp
+
+
+def stamp_of_now(value):
+    return Stamp(generation_at(time.time()), value)
 
 
 def history(node):
@@ -56,9 +71,9 @@ def merged_history(node):
 
 
 def column(entries, field):
-    """One field of each entry, or None where it is missing. Stamps are formatted as "generation.value"."""
-    if field == "stamp":
-        return ["{generation}.{value}".format_map(entry["stamp"]) for entry in entries]
+    """One field of each entry, or None where it is missing. The stamp's fields count too."""
+    if field in ("generation", "value"):
+        return [entry["stamp"][field] for entry in entries]
     return [entry.get(field) for entry in entries]
 
 
@@ -101,14 +116,14 @@ def test_nodes_with_different_initial_values_keep_them_and_raise_an_alarm_until_
     assert re.search("n1 .* started with 0, and n2 with 42", detail)
 
     # A higher value of generation 0 is ignored, whether it comes from /notify or from a reader of the other node.
-    post(with_0, "/notify/43/0", AS_ALICE)
+    notify(with_0, Stamp(generation=0, value=43), AS_ALICE)
     assert with_0.ask("GET /get?seen=0.42", AS_ALICE).text == "0"
     assert with_0.ask("GET /get?seen=0.42").text == "0"
     assert with_0.etag() == "0.0"
     assert with_42.etag() == "0.42"
 
-    post(with_0, f"/set/-7?{WAIT_FOR_BOTH_NODES}", AS_ALICE)
-    assert with_42.etag() == "1.-7"
+    written = post(with_0, f"/set/-7?{WAIT_FOR_BOTH_NODES}", AS_ALICE)
+    assert with_42.stamp() == written
     alarms.await_ended(with_0, "initial_values_differ", seen_by=with_42)
     alarms.await_healthy(with_0)
 
@@ -118,16 +133,29 @@ def test_a_disk_stores_a_write_but_not_an_initial_value(start, tmp_path):
     for initial in "100", "-1":
         node = start("--data", data, "--initial", initial)
         assert node.etag() == f"0.{initial}"
-        assert select(history(node), "stamp", "origin") == [(f"0.{initial}", "initial")]
+        assert select(history(node), "generation", "value", "origin") == [(0, int(initial), "initial")]
         node.stop()
 
     # Write once. Remove the saved history, so that the next node's only entry says where its value came from.
-    start("--data", data).await_writable().kill()
+    node = start("--data", data).await_writable()
+    written = node.stamp()
+    node.kill()
     (data / "history").unlink(missing_ok=True)
     node = start("--data", data, "--initial", "100")
 
-    assert node.etag() == "1.42"
-    assert select(history(node), "stamp", "origin") == [("1.42", "disk")]
+    assert node.stamp() == written
+    assert select(history(node), "generation", "value", "origin") == [(written.generation, 42, "disk")]
+
+
+def test_voters_can_start_from_a_generation_of_up_to_2_5e15(start, tmp_path):
+    """A cluster that gets voters carries its stamp over, whose generation is a time."""
+    highest = 2_500_000_000_000_000
+
+    too_high = unum(f"{ANY_PORTS} --name a --voters a --data {tmp_path}/data --initial {highest + 1}.1")
+    node = start("--voters", "a", "--initial", f"{highest}.1", name="a", disk=True)
+
+    assert "--initial" in assert_fails(too_high, ExitStatus.USAGE)
+    assert until(lambda: node.write(0)) == Stamp(highest + 1, value=0)
 
 
 # One node's history
@@ -142,18 +170,18 @@ def test_the_history_records_the_client_and_the_token_of_every_kind_of_write(sta
     post(node, "/set/4?wait=1", AS_ROOT, source=4)
     assert node.ask("POST /set/666").status == 401
     # These notifiers have misleading names: one has control characters, and one calls itself "client".
-    post(node, "/notify/5/5?notifier=x%0Ay%1B", AS_ALICE, source=5)
-    post(node, "/notify/6/6?notifier=client", AS_ROOT, source=6)
+    notify(node, stamp_of_now(5), AS_ALICE, notifier="x%0Ay%1B", source=5)
+    notify(node, stamp_of_now(6), AS_ROOT, notifier="client", source=6)
 
     entries = history(node)
-    assert select(entries, "stamp", "origin", "from", "token", "via") == [
-        ("0.42", "initial", None, None, None),
-        ("1.42", "client", "127.0.0.1", None, None),
-        ("2.2", "client", "127.0.0.2", "alice@ops", None),
-        ("3.3", "client", "127.0.0.3", "alice@ops", None),
-        ("4.4", "client", "127.0.0.4", "root", None),
-        ("5.5", "notifier", "x\ny\x1b", "alice@ops", "127.0.0.5"),
-        ("6.6", "notifier", "client", "root", "127.0.0.6"),
+    assert select(entries, "value", "origin", "from", "token", "via") == [
+        (42, "initial", None, None, None),
+        (42, "client", "127.0.0.1", None, None),
+        (2, "client", "127.0.0.2", "alice@ops", None),
+        (3, "client", "127.0.0.3", "alice@ops", None),
+        (4, "client", "127.0.0.4", "root", None),
+        (5, "notifier", "x\ny\x1b", "alice@ops", "127.0.0.5"),
+        (6, "notifier", "client", "root", "127.0.0.6"),
     ]
     times = [datetime.datetime.fromisoformat(entry["time"]) for entry in entries]
     assert times == sorted(times)
@@ -163,7 +191,7 @@ def test_the_history_records_the_client_and_the_token_of_every_kind_of_write(sta
     text = node.ask("GET /history", AS_ROOT).text
     assert text.count("\n") == 1 + len(entries)
     assert "\x1b" not in text
-    assert re.search(r" 2 +2 +n1 +written by 127.0.0.2 as alice@ops ", text)
+    assert re.search(r"Z +2 +n1 +written by 127.0.0.2 as alice@ops ", text)
     assert " brought by client via 127.0.0.6 as root " in text
 
     # Only an admin may read the history.
@@ -171,7 +199,7 @@ def test_the_history_records_the_client_and_the_token_of_every_kind_of_write(sta
     assert node.ask("GET /history", AS_ALICE).status == 403
 
 
-def test_a_forced_write_marks_only_plain_writes_as_replaced(start):
+def test_a_forced_write_is_marked_and_takes_nothing_from_earlier_writes(start):
     node = start(tokens=TOKENS)
     until(lambda: node.ask("POST /set/1?force", AS_ALICE).status == 200)
 
@@ -181,7 +209,7 @@ def test_a_forced_write_marks_only_plain_writes_as_replaced(start):
     writes = history(node)[-3:]
     # The writes of 1, 2 and 3. None means that the entry lacks the field.
     assert column(writes, "forced") == [True, None, True]
-    assert column(writes, "outcome") == [None, "replaced", None]
+    assert column(writes, "outcome") == [None, None, None]
 
 
 def test_a_token_from_a_file_with_several_writers_is_not_attributed_to_a_person(start, tmp_path):
@@ -210,8 +238,8 @@ def test_a_file_with_one_named_and_one_unnamed_writer_counts_as_shared(start):
     result = unum(["set", "1", "--token-file", node.directory / "tokens", node.url])
 
     assert result.returncode == ExitStatus.SUCCESS
-    rows = select(history(node), "stamp", "token")
-    assert rows[-1] == ("2.1", "a shared file")
+    rows = select(history(node), "value", "token")
+    assert rows[-1] == (1, "a shared file")
 
 
 PROXY_HEADERS = [
@@ -251,29 +279,26 @@ def test_a_changed_bit_is_named_only_if_the_old_or_the_new_value_has_four_digits
     assert re.findall(r"\d+ \(bit .*?\)", text) == ["1000 (bit 3 on)", "992 (bit 3 off)"]
 
 
-def test_the_history_keeps_the_last_500_entries_and_marks_lost_and_possibly_lost_writes(start):
+def test_the_history_keeps_the_last_500_entries(start):
     node = start().await_writable()
 
     node.write_many(600)
-    # `await_writable` has used generation 1, so each generation is one above its value.
-    assert column(history(node), "stamp") == [f"{value + 1}.{value}" for value in range(101, 601)]
 
-    # /notify/<value>/<generation> carries no lineage, so the node cannot tell which earlier writes it builds on.
-    post(node, "/notify/9999/601")
-    post(node, "/set/1")
-    post(node, "/notify/2/700")
-    post(node, "/set/3")
+    assert column(history(node), "value") == list(range(101, 601))
 
-    latest = history(node)[-7:]
-    assert select(latest, "stamp", "outcome") == [
-        ("599.598", "unknown"),
-        ("600.599", "unknown"),
-        ("601.600", "overwritten"),  # It has lost to a higher value of the same generation.
-        ("601.9999", None),
-        ("602.1", "unknown"),
-        ("700.2", None),
-        ("701.3", None),
-    ]
+
+def test_only_the_last_write_is_reported_as_unknown_if_a_stamp_without_an_age_replaces_it(start):
+    node = start().await_writable()
+    node.write(0)
+    last_write = node.write(1)
+
+    # A notify does not say when its value was written.
+    notify(node, stamp_of_now(0))
+
+    until(lambda: node.metrics()["unum_unknown_writes_total"] == 1)
+    until(lambda: select(history(node)[-3:], "value", "outcome") == [(0, None), (1, "unknown"), (0, None)])
+    until(lambda: f"Unknown write: 1 of generation {last_write.generation}" in node.log())
+    assert node.metrics()["unum_overwritten_writes_total"] == 0
 
 
 # The commands
@@ -309,8 +334,8 @@ def check_history_is_incomplete_if_n2_refuses_the_token(node, n2):
     report = json.loads(result.stdout)
     assert report["reason"] == "incomplete"
     assert report["detail"] == "the history is incomplete: n2 refused the token"
-    # Only n2 knows the client that wrote 2.4. The other nodes know only who brought it.
-    assert select(report["entries"][-2:], "stamp", "origin") == [("1.5", "client"), ("2.4", "notifier")]
+    # Only n2 knows the client that wrote 4. The other nodes know only who brought it.
+    assert select(report["entries"][-2:], "value", "origin") == [(5, "client"), (4, "notifier")]
 
 
 def check_https_address_prevents_cleartext_requests_to_members(node):
@@ -322,33 +347,54 @@ def check_https_address_prevents_cleartext_requests_to_members(node):
     assert "no safe address is known for n1, n2." in result.stderr
 
 
-def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition(start):
+def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition_in_the_order_of_time(start):
     n1 = start(tokens=TOKENS, without_size=True)
     n2 = start(tokens=TOKENS, without_size=True)
-    until(lambda: n1.ask("POST /set/5", AS_ALICE).status == 200)
-    until(lambda: n2.ask("POST /set/3", AS_ROOT, source=2).status == 200)
-    post(n2, "/set/4", AS_UNNAMED, source=3)
+    writes = [
+        post(n2, "/set/3", AS_ROOT, source=2),
+        post(n1, "/set/5", AS_ALICE),
+        post(n2, "/set/4", AS_UNNAMED, source=3),
+    ]
     bridge = start_bridge(start, n1, n2)
-    until(lambda: n1.etag() == bridge.etag() == "2.4")
+    until(lambda: n1.stamp() == bridge.stamp() == writes[-1])
 
     result = run_history(bridge)
 
     assert result.returncode == ExitStatus.SUCCESS
     assert result.stderr == ""
-    # The columns are the generation, the value, the node, the origin and the outcome.
+    header, _initial, *lines = result.stdout.splitlines()
+    assert header.split() == ["TIME", "VALUE", "NODE", "ORIGIN", "OUTCOME"]
+    assert [line.split()[0] for line in lines] == [write.written for write in writes]
+    # A write that a later one replaces is not lost, so it has no outcome.
     assert printed_rows(result.stdout) == [
-        "0 42 n1 the initial value -",
-        "1 3 n2 written by 127.0.0.2 as root -",
-        "1 5 n1 written by 127.0.0.1 as alice@ops overwritten by 2.4",
-        "2 4 n2 written by 127.0.0.3 -",
+        "42 n1 the initial value -",
+        "3 n2 written by 127.0.0.2 as root -",
+        "5 n1 written by 127.0.0.1 as alice@ops -",
+        "4 n2 written by 127.0.0.3 -",
     ]
-    assert n1.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1
+    assert n1.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 0
 
     without_token = unum(["history", bridge.url])
     assert without_token.returncode == ExitStatus.FAILURE
     check_token_file_is_not_read_for_each_member(bridge)
     check_history_is_incomplete_if_n2_refuses_the_token(bridge, n2)
     check_https_address_prevents_cleartext_requests_to_members(bridge)
+
+
+def test_a_write_that_loses_to_an_earlier_one_is_reported_as_overwritten(start):
+    n1 = start(tokens=TOKENS, without_size=True)
+    n2 = start(tokens=TOKENS, without_size=True)
+    # Only a generation that is ahead of the clock lets an earlier write win.
+    notify(n2, Stamp(generation_at(time.time() + 3600), value=1), AS_ROOT)
+    earlier = post(n2, "/set/0", AS_ROOT)
+    lost = post(n1, "/set/1", AS_ALICE)
+
+    bridge = start_bridge(start, n1, n2)
+
+    until(lambda: n1.ask("GET /members?format=json").json["node"]["overwritten_writes"] == 1)
+    row = f"1 n1 written by 127.0.0.1 as alice@ops overwritten by 0, written {earlier.written}"
+    until(lambda: row in printed_rows(run_history(bridge).stdout))
+    until(lambda: f"Overwritten write: 1 of generation {lost.generation}, accepted here, " in n1.log())
 
 
 def test_the_history_command_leaves_out_an_address_of_another_cluster(start):
@@ -436,17 +482,19 @@ def test_a_long_member_table_lists_departed_members_only_on_request(start):
 def test_a_write_between_another_writers_repetitions_keeps_its_token_name(start):
     n1 = start(tokens=TOKENS, without_size=True).await_writable(AS_ALICE)
     n2 = start(tokens=TOKENS, without_size=True).await_writable(AS_UNNAMED)
-    # One side of a partition repeats 42. The other side writes 0, and then learns of root's write, 3.42.
-    # These writes get the generations 2, 3 and 4.
-    for writer in AS_ALICE, AS_ROOT, AS_ALICE:
-        post(n1, "/set/42", writer)
-    post(n2, "/set/0", AS_UNNAMED)
-    post(n2, "/notify/42/3?notifier=n1", AS_UNNAMED)
+    # One side of a partition repeats 42. The other side writes 0, and then learns of root's write.
+    interruption = post(n2, "/set/0", AS_UNNAMED)
+    _, by_root, by_alice = [post(n1, "/set/42", writer) for writer in (AS_ALICE, AS_ROOT, AS_ALICE)]
+    notify(n2, by_root, AS_UNNAMED, notifier="n1")
     bridge = start_bridge(start, n1, n2)
 
     entries = merged_history(bridge)
 
-    assert select(entries[-3:], "stamp", "token") == [("2.0", None), ("3.42", "root"), ("4.42", "alice@ops")]
+    assert select(entries[-3:], "generation", "token") == [
+        (interruption.generation, None),
+        (by_root.generation, "root"),
+        (by_alice.generation, "alice@ops"),
+    ]
 
 
 def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_at_debug_level(start):
@@ -455,26 +503,29 @@ def test_repetitions_of_a_timed_write_share_one_entry_per_writer_and_are_logged_
     until(lambda: len(one.statuses()) == 2)
 
     def write_timed(node, writer, duration, times):
-        for _ in range(times):
-            post(node, f"/set/1?for={duration}&then=0&{WAIT_FOR_BOTH_NODES}", writer)
+        """Returns the generations of the writes."""
+        target = f"/set/1?for={duration}&then=0&{WAIT_FOR_BOTH_NODES}"
+        return [post(node, target, writer).generation for _ in range(times)]
 
-    # Each timed write reserves the next generation for its end.
-    write_timed(one, AS_ALICE, "1h", times=3)  # Generations 2, 4 and 6.
-    write_timed(two, AS_ALICE, "1h", times=2)  # 8 and 10.
-    write_timed(one, AS_ROOT, "1h", times=2)  # 12 and 14.
-    write_timed(one, AS_ROOT, "2h", times=1)  # 16.
+    series = [
+        write_timed(one, AS_ALICE, "1h", times=3),
+        write_timed(two, AS_ALICE, "1h", times=2),
+        write_timed(one, AS_ROOT, "1h", times=2),
+        write_timed(one, AS_ROOT, "2h", times=1),
+    ]
 
     _initial, _first_write, *entries = merged_history(one)
-    assert column(entries, "stamp") == ["2.1", "8.1", "12.1", "16.1"]
+    assert column(entries, "generation") == [generations[0] for generations in series]
     assert column(entries, "token") == ["alice@ops", "alice@ops", "root", "root"]
     *repeated_entries, last_entry = entries
-    assert [entry["repeated_until"]["generation"] for entry in repeated_entries] == [6, 10, 14]
+    ends = [entry["repeated_until"]["generation"] for entry in repeated_entries]
+    assert ends == [generations[-1] for generations in series[:-1]]
     assert "repeated_until" not in last_entry
     assert re.search(r"as alice@ops  repeated 2 times until 2\d{3}-", run_history(one).stdout)
 
-    until(lambda: "NewVal: 1 Gen: 16" in one.log())
+    until(lambda: f"NewVal: 1 Gen: {series[-1][0]}" in one.log())
     levels = re.findall(r"(debug|info).* NewVal: 1 ", one.log(), re.IGNORECASE)
-    # One level for each write. Only the generations 2, 12 and 16 bring a new token or a new duration.
+    # One level for each write. Only the first, the sixth and the last bring a new token or a new duration.
     assert levels == ["info", "debug", "debug", "debug", "debug", "info", "debug", "info"]
 
 
@@ -495,9 +546,9 @@ def test_repeating_a_value_on_alternating_nodes_evicts_no_entry(start, options):
 
     _initial, _first_write, change, on_n2, on_n1 = printed_rows(run_history(n1).stdout)
     repetitions = writes_per_node - 1
-    assert change.endswith(f" {value} (bit 40 on) n1 written by 127.0.0.1 as alice@ops -")
-    assert f" {value} n2 written by 127.0.0.1 as root repeated {repetitions} times until " in on_n2
-    assert f" {value} n1 written by 127.0.0.1 as root repeated {repetitions} times until " in on_n1
+    assert change.endswith(f"{value} (bit 40 on) n1 written by 127.0.0.1 as alice@ops -")
+    assert f"{value} n2 written by 127.0.0.1 as root repeated {repetitions} times until " in on_n2
+    assert f"{value} n1 written by 127.0.0.1 as root repeated {repetitions} times until " in on_n1
 
 
 # The log
@@ -505,16 +556,17 @@ def test_repeating_a_value_on_alternating_nodes_evicts_no_entry(start, options):
 
 def test_the_log_names_the_client_and_its_token_but_the_log_stream_does_not(start):
     node = start(tokens=TOKENS).await_writable(AS_UNNAMED)
+    first = node.stamp()
     log_stream = node.watch("?log", AS_ROOT)
 
-    post(node, "/set/5", AS_ALICE, source=7)
-    post(node, "/notify/6/9?notifier=far", AS_ROOT, source=8)
+    written = post(node, "/set/5", AS_ALICE, source=7)
+    notified = notify(node, stamp_of_now(6), AS_ROOT, notifier="far", source=8)
 
     until(lambda: "NewVal: 6" in node.log())
     assert re.findall(r"NewVal: .*", unquoted_log(node)) == [
-        "NewVal: 42 Gen: 1 Notifier: self client=127.0.0.1",
-        "NewVal: 5 Gen: 2 Notifier: self client=127.0.0.7 token_name=alice@ops",
-        "NewVal: 6 Gen: 9 Notifier: far client=127.0.0.8 token_name=root",
+        f"NewVal: 42 Gen: {first.generation} Notifier: self client=127.0.0.1",
+        f"NewVal: 5 Gen: {written.generation} Notifier: self client=127.0.0.7 token_name=alice@ops",
+        f"NewVal: 6 Gen: {notified.generation} Notifier: far client=127.0.0.8 token_name=root",
     ]
     streamed_texts = (str(event["data"]) for event in log_stream)
     streamed_write = next(text for text in streamed_texts if "NewVal: 5" in text)

@@ -6,6 +6,7 @@ An entry's *origin* says where its value came from: "initial", "disk" or "client
 
 import json
 import stat
+import time
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON
 from unum_harness.commands import ExitStatus, run
 from unum_harness.project import PROGRAM
+from unum_harness.stamp import generation_at
 from unum_harness.tools.strace import FOREVER, attached, slow_syncs
 from unum_harness.waiting import until
 
@@ -63,12 +65,15 @@ def await_two_save_cycles(start, node, data, *options):
 @pytest.mark.parametrize("ending", ["stop", "crash"])
 def test_all_fields_of_the_history_survive_a_restart(start, data, ending):
     node = start("--data", data).await_writable()
-    # These writes fill the optional fields: /notify overwrites the 2, the 4 is repeated, and the forced 5 replaces it.
-    # With `source=7` they come from 127.0.0.7.
-    for target in "/set/2", "/notify/3/2", "/set/4", "/set/4", "/set/5?force", "/set/6?for=1h":
+    # These writes fill optional fields. With `source=7` they come from 127.0.0.7.
+    for target in "/set/4", "/set/4", "/set/5?force", "/set/2":
         assert node.ask(f"POST {target}", source=7).status == 200
+    # A notify has no age, so the node cannot tell whether its last write has lost to an earlier one.
+    node.ask(f"POST /notify/3/{generation_at(time.time())}")
+    until(lambda: entries(node)[-2].get("outcome") == "unknown")
+    assert node.ask("POST /set/6?for=1h").status == 200
     original_entries = entries(node)
-    for detail in "overwritten_by", "replaced", "forced", "repeated_until", "127.0.0.7":
+    for detail in "outcome", "forced", "repeated_until", "timer", "127.0.0.7":
         assert detail in str(original_entries)
 
     if ending == "crash":
@@ -88,6 +93,29 @@ def test_all_fields_of_the_history_survive_a_restart(start, data, ending):
     assert new_entry["origin"] == "client"
     file_mode = (data / "history").stat().st_mode
     assert stat.S_IMODE(file_mode) == 0o600
+
+
+def test_a_file_of_version_0_1_keeps_its_entries_and_its_losses_but_not_the_outcome_replaced(start, data):
+    node = start("--data", data).await_writable()
+    for value in 0, 1:
+        node.write(value)
+    stop(node)
+    saved = json.loads((data / "history").read_text())
+    _initial, replaced, overwritten, last = saved["entries"]
+    replaced["outcome"] = "replaced"
+    overwritten |= {"outcome": "overwritten", "overwritten_by": last["stamp"]}
+    (data / "history").write_text(json.dumps(saved))
+
+    # The second start reads the file that this version has saved.
+    node.start()
+    assert "despite an error" not in node.log()
+    until(lambda: node.write(0))
+    restart(node)
+
+    *old_entries, _new_entry = entries(node)
+    assert [entry["stamp"] for entry in old_entries] == [entry["stamp"] for entry in saved["entries"]]
+    assert [entry.get("outcome") for entry in old_entries] == [None, None, "overwritten", None]
+    assert old_entries[2]["overwritten_by"] == last["stamp"]
 
 
 @pytest.mark.parametrize("voters", ["n1", "n2"], ids=["voter", "follower"])

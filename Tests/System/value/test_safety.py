@@ -1,6 +1,6 @@
 """A node never silently serves a wrong value, uses a wrong directory or leaks a token, and it reports unsafe states.
 
-A stamp or ETag such as "1.42" is "generation.value". A new node holds 0.42, and `await_writable` makes that 1.42.
+A stamp or ETag such as "0.42" is "generation.value". A new node holds 0.42. `await_writable` writes 42.
 """
 
 import contextlib

@@ -171,9 +171,8 @@ def test_a_notify_carries_the_timer_to_a_member_that_gets_no_datagrams(network):
 
     written = post(sender, "/set/1?for=1h&then=-7")
 
-    # `await_writable` has used generation 1.
-    assert written == Stamp(generation=2, value=1, timer=Timer(HOUR_MS, then=-7))
-    until(lambda: receiver.stamp().generation == 2)
+    assert written == Stamp(written.generation, value=1, timer=Timer(HOUR_MS, then=-7))
+    until(lambda: receiver.stamp().generation == written.generation)
     assert receiver.stamp() == written
 
 
@@ -209,26 +208,24 @@ def test_the_end_of_a_timer_reaches_streams_hooks_flags_the_history_and_the_log(
 
 
 @pytest.mark.parametrize(
-    "target, allowed_statuses",
+    "target",
     [
         # A timer lasts from one second to 30 days.
-        ("/set/1?for=999ms", [400]),
-        ("/set/1?for=31d", [400]),
-        ("/set/1?for=0", [400]),
-        ("/set/1?for=", [400]),
-        ("/set/1?for=soon", [400]),
-        ("/set/1?then=0", [400]),
-        ("/set/1?for=5s&then=x", [400]),
-        ("/set/bit-3/on?for=5s", [400]),
-        ("/set/bit-64/on", [400, 404]),
+        "/set/1?for=999ms",
+        "/set/1?for=31d",
+        "/set/1?for=0",
+        "/set/1?for=",
+        "/set/1?for=soon",
+        "/set/1?then=0",
+        "/set/1?for=5s&then=x",
     ],
 )
-def test_an_invalid_request_writes_nothing(node, target, allowed_statuses):
+def test_an_invalid_request_writes_nothing(node, target):
     before = post(node, "/set/5")
 
     response = node.ask(f"POST {target}")
 
-    assert response.status in allowed_statuses
+    assert response.status == 400
     assert node.stamp() == before
 
 
@@ -269,7 +266,40 @@ def test_a_timed_write_warns_if_its_own_value_follows_unasked(node, before, argu
     assert ("warning: the same value, 1, follows when the timer ends" in result.stderr) == warns
 
 
-def test_single_bits_can_be_set_and_printed(node):
+@pytest.mark.parametrize(
+    "before, arguments, stderr",
+    [
+        ("set 0", "set 1 --for 1h", "unum: note: after 1h the value returns to 0\n"),
+        ("set 1 --for 1h --then 7", "set 1 --for 30m", "unum: note: after 30m the value returns to 7\n"),
+        ("set 0", "set 1 --for 1h --then 0", ""),
+        ("set 0", "set 1", ""),
+    ],
+)
+def test_a_timed_write_names_the_value_that_follows_unless_it_was_given(node, before, arguments, stderr):
+    command(node, before)
+
+    result = unum(arguments, UNUM_ADDR=node.url)
+
+    assert result.stdout == "1\n"
+    assert result.stderr == stderr
+    cancel_timer(node)
+
+
+def test_without_voters_bits_can_be_read_but_not_set_singly(node):
+    assert command(node, "set 0b101") == "5"
+    before = node.stamp()
+
+    response = node.ask("POST /set/bit-1/on", ACCEPT_JSON)
+    result = unum("set --bit 1 on", UNUM_ADDR=node.url)
+
+    assert response.problem == Problem(400, "no_voters")
+    assert "--voters" in assert_fails(result, ExitStatus.FAILURE)
+    assert node.stamp() == before
+    assert command(node, "get --bits") == "0 2"
+
+
+def test_with_voters_single_bits_can_be_set_and_printed(voters):
+    node = voters["d"]
     assert command(node, "set 0b101") == "5"
     assert command(node, "set --bit 0 off") == "4"
     assert command(node, "set --bit 63 on") == str(4 - 2**63)  # Bit 63 is the sign bit.
@@ -279,7 +309,19 @@ def test_single_bits_can_be_set_and_printed(node):
     assert command(node, "get --hex") == "0x8000000000000006"
 
 
-def test_a_bit_cannot_be_set_while_a_timer_runs(node):
+@pytest.mark.parametrize("target", ["/set/bit-3/on?for=5s", "/set/bit-64/on", "/set/bit-3"])
+def test_with_voters_an_invalid_request_for_a_bit_writes_nothing(voters, target):
+    node = voters["a"]
+    before = post(node, "/set/5")
+
+    response = node.ask(f"POST {target}")
+
+    assert response.status == 400
+    assert node.stamp() == before
+
+
+def test_with_voters_a_bit_cannot_be_set_while_a_timer_runs(voters):
+    node = voters["a"]
     before = post(node, "/set/1?for=1h")
 
     response = node.ask("POST /set/bit-3/on", ACCEPT_JSON)
