@@ -577,10 +577,10 @@ function entryTime({ origin, stamp, time }) {
   return (written ?? new Date(time)).toLocaleString();
 }
 
-function overwrittenText(winner) {
-  const time = writeTime(winner.generation);
-  if (!time) return `overwritten by ${stampText(winner)}`;
-  return `overwritten by ${valueText(winner)}, written ${time.toLocaleString()}`;
+function overwrittenText({ text, generation }) {
+  const time = writeTime(generation);
+  const when = time ? `written ${time.toLocaleString()}` : `generation ${generation}`;
+  return `overwritten by ${text}, ${when}`;
 }
 
 function outcomeCell(entry) {
@@ -589,7 +589,8 @@ function outcomeCell(entry) {
   const repeats = entry.repeated_until;
   if (!repeats) return cell(outcome, loss ?? "none");
   const times = repeats.count === 1 ? "once" : `${repeats.count} times`;
-  let text = `repeated ${times} until ${new Date(repeats.time).toLocaleString()}`;
+  const until = writeTime(repeats.generation) ?? new Date(repeats.time);
+  let text = `repeated ${times} until ${until.toLocaleString()}`;
   if (outcome) text += `, ${outcome}`;
   return cell(text, loss);
 }
