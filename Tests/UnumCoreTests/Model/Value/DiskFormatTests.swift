@@ -111,8 +111,9 @@ struct DiskFormatTests {
     }
   }
 
-  /// The indices of the words that differ between records: sequence (4), stamp (5, 6) and checksum (63).
-  private let varyingWords = [4, 5, 6, 63]
+  /// The indices of the words that may differ between records: sequence (4), stamp (5, 6), two that only version 0.1.0
+  /// uses (7, 8), and checksum (63).
+  private let varyingWords = [4, 5, 6, 7, 8, 63]
 
   /// Writes part of a record. `subset` has a bit for each varying word of each copy, which is set if it is written.
   private func tear(_ record: BlockWrite, in file: inout [UInt8], subset: Int, filling: Filling) {

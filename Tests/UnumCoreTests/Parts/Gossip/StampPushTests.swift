@@ -265,7 +265,7 @@ struct StampPushTests {
     #expect((4_000...4_300).contains(pushes), "\(pushes) in 5 s")
 
     let later = fixture.advance(by: .seconds(1))
-    #expect(later.sent.allSatisfy { $0.message.stamp.generation == 5_000 })
+    #expect(later.sent.allSatisfy { $0.message.stamp.value == 4_999 })
   }
 
   /// A new node uses fan-out, and turns to direct mail about halfway through this storm.

@@ -267,6 +267,17 @@ struct ClusterClockTests {
     #expect(fixture.clusterOffset == .zero)
   }
 
+  @Test func `a member whose clock is unset evicts no comparison`() {
+    var fixture = NodeFixture.withClocks([minute, minute])
+    fixture.responding = []
+    fixture.advance(by: .seconds(60))
+
+    fixture.join([Peer(3)])
+    fixture.advance(by: .seconds(5))
+
+    #expect(fixture.clusterOffset == minute)
+  }
+
   // MARK: The fault
 
   @Test(
@@ -314,11 +325,10 @@ struct ClusterClockTests {
     #expect(fixture.node.health.clockFault == fault)
   }
 
-  /// The next generation grows at half the clock's speed, so a lead of 5 s takes 8 s to shrink to one.
-  @Test func `the fault of a generation ends as the clock catches up`() {
+  @Test func `the fault of a generation ends when the clock has caught up`() {
     var fixture = NodeFixture(restored: Stamp(generation: NodeFixture.wall + 5_000_000, value: 1))
 
-    fixture.advance(by: .milliseconds(7_999))
+    fixture.advance(by: .milliseconds(4_999))
     _ = fixture.handle(.timePassed)
     #expect(fixture.node.health.clockFault == .generationAhead)
 

@@ -360,7 +360,7 @@ struct CopyWaitsTests {
     #expect(receipt.needed == 3)
   }
 
-  @Test func `a thousand clients cost as many pings as one`() {
+  @Test func `a thousand clients cost only one round of pings more than one`() {
     func pings(clients: UInt64) -> Int {
       var fixture = NodeFixture.settled(peers: 4) { $0.size = 5 }
       fixture.responding = []
@@ -374,7 +374,7 @@ struct CopyWaitsTests {
     let pingsForOne = pings(clients: 1)
 
     #expect((4..<200).contains(pingsForOne), "four pings a round, and at most one round every 8 ms")
-    #expect(pings(clients: 1000) == pingsForOne)
+    #expect(pings(clients: 1000) == pingsForOne + 4, "the first write has a round of its own")
   }
 
   /// A node with one peer, which is silent, and a client that waits for it.
@@ -447,7 +447,7 @@ struct CopyWaitsTests {
 
   @Test func `in a stream of writes a disk that has a later stamp counts as a copy`() {
     var fixture = waiting(.all)
-    for request: UInt64 in 3...10 { _ = fixture.handle(.setRequested(5, RequestID(request))) }
+    for request: UInt64 in 3...10 { fixture.writeAndWait(for: .all, within: .seconds(1), id: request) }
     var message = Peer(1).holding(fixture.node.stamp, age: .known(.zero)).message(.gossip)
     message.sender.durability = .storing
 
@@ -458,7 +458,7 @@ struct CopyWaitsTests {
 
     message.sender.storedGeneration = written.generation + 1
     effects = fixture.receive(message: message)
-    #expect(!effects.receipts.isEmpty)
+    #expect(effects.receipts.map(\.stamp) == [written])
   }
 
   /// The new process may have another disk, or a restored one.

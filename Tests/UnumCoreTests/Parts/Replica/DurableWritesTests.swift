@@ -117,25 +117,20 @@ struct DurableWritesTests {
     #expect(fixture.status.unknownWrites == 0)
   }
 
-  /// The other stamp beats our first write. But our second write is greater still, and wins if the disk stores it.
-  @Test(
-    arguments: [
-      (syncResult: Event.stored, overwritten: 0, value: 2),
-      (syncResult: .storeFailed("x"), overwritten: 1, value: 9),
-    ] as [(Event, UInt64, Int64)])
-  func `a stamp that arrived while a write waited for the disk overwrites only if the disk fails`(
-    syncResult: Event, overwritten: UInt64, value: Int64
+  /// The other stamp beats our first write. Our second write is greater still, and wins if the disk stores it.
+  @Test(arguments: [(syncResult: .stored, value: 2), (syncResult: .storeFailed("x"), value: 9)] as [(Event, Int64)])
+  func `an earlier stamp overwrites an accepted write, whatever becomes of one that waits for the disk`(
+    syncResult: Event, value: Int64
   ) {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(1, RequestID(1)))
     _ = fixture.handle(.stored)
     _ = fixture.handle(.setRequested(2, RequestID(2)))
+    let earlier = Stamp(generation: first, value: 9)
 
-    fixture.receiveGossip(Stamp(generation: first, value: 9), age: .known(.seconds(1)))
-    #expect(fixture.status.overwrittenWrites == 0)
+    let effects = fixture.receiveGossip(earlier, age: .known(.seconds(1))) + fixture.handle(syncResult)
 
-    _ = fixture.handle(syncResult)
-    #expect(fixture.status.overwrittenWrites == overwritten)
+    #expect(effects.losses == [.writeOverwritten(Stamp(generation: first, value: 1), by: earlier)])
     #expect(fixture.node.stamp.value == value)
   }
 

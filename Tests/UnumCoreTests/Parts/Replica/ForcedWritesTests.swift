@@ -1,4 +1,4 @@
-// A forced write does not wait for the others: a node takes it although it still waits for a majority or a silent seed.
+// A forced write does not wait for the others: a node takes it although it still waits for a majority.
 // `ClosedPortTests` and `ReachabilityMonitorTests` cover a node whose address is refused.
 
 import Testing
@@ -31,13 +31,18 @@ struct ForcedWritesTests {
     #expect(fixture.requestSet(0).published.map(\.value) == [0])
   }
 
-  @Test func `a node that waits for a silent seed refuses a plain write, and takes a forced one`() {
-    var fixture = NodeFixture { $0.seeds = ["seed"] }
+  @Test func `with a silent seed, a forced write waits only for the first three seconds`() {
+    var fixture = NodeFixture {
+      $0.seeds = ["seed"]
+      $0.size = 3
+    }
     fixture.resolveSeed(to: [Peer(1).address])
-    fixture.advance(by: .seconds(10))
 
-    #expect(fixture.requestSet(1).published == [])
-    #expect(fixture.force(.set(1)).results == [.done(fixture.stamp(1))])
+    var effects = fixture.force(.set(1)) + fixture.advance(by: .milliseconds(2999))
+    #expect(effects.results == [])
+
+    effects = fixture.advance(by: .milliseconds(1))
+    #expect(effects.results == [.done(fixture.stamp(1))])
   }
 
   @Test(arguments: [true, false])

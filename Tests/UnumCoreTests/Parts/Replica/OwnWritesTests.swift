@@ -155,9 +155,11 @@ struct OwnWritesTests {
   /// The stamp that arrives is 20 s old, and the write 31 s.
   @Test mutating func `a write that was made during our stall is a later one`() {
     fixture.skipTime(.seconds(30))
+    fixture.responding = [Peer(1).holding(rival, age: .known(.seconds(20)))]
 
-    let effects = fixture.receiveGossip(rival, age: .known(.seconds(20))) + fixture.advance(by: .seconds(5))
+    let effects = fixture.receive(from: fixture.responding[0]) + fixture.advance(by: .seconds(5))
 
+    #expect(effects.published == [rival])
     #expect(effects.losses == [])
   }
 

@@ -57,7 +57,7 @@ struct RegisterTests {
       leads.append(fixture.node.stamp.generation - fixture.generation())
     }
 
-    #expect(leads == [1_500_001, 1_000_002, 500_003, 4, 0])
+    #expect(leads == [1_500_001, 1_000_002, 500_003, 0, 0])
   }
 
   @Test func `a write counts on from the one that waits for the disk, by half of that one's age`() throws {
@@ -186,6 +186,19 @@ struct RegisterTests {
     fixture.skipTime(.seconds(60))
 
     #expect(fixture.ack?.age == .known(.seconds(60)))
+  }
+
+  @Test func `after a stall a member's age counts as unknown, until a later ping has its ack`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    let member = Peer(1).holding(fixture.stamp(1), age: .known(.seconds(1)))
+    fixture.responding = [member]
+    fixture.skipTime(.seconds(60))
+
+    fixture.receive(from: member)
+    #expect(fixture.ack?.age == .atLeast(.seconds(1)))
+
+    fixture.advance(by: .seconds(1))
+    #expect(fixture.ack?.age == .known(.seconds(2)))
   }
 
   @Test func `an age does not follow the wall clock`() {

@@ -11,6 +11,14 @@ extension NodeFixture {
     Peer.numbered(1...2).flatMap { receiveGossip(stamp, age: age, from: $0) }
   }
 
+  /// The peer p1 gossips a later write that it is still storing.
+  fileprivate mutating func receiveGossip(_ stamp: Stamp, whileDiskHas generation: UInt64) -> [Effect] {
+    var message = Peer(1).holding(stamp, age: .known(.zero)).message(.gossip)
+    message.sender.durability = .storing
+    message.sender.storedGeneration = generation
+    return receive(message: message)
+  }
+
   /// The outcome of the wait if no more news arrives.
   fileprivate var outcomesAtTimeout: [Receipt.Outcome] {
     var fork = self
@@ -89,11 +97,21 @@ struct RivalCopiesTests {
     var fixture = Self.waiting()
 
     var effects = fixture.receiveNotify(Self.greater) + fixture.advance(by: .milliseconds(50))
-    #expect(effects.results == [])
+    #expect(effects.receipts == [])
     #expect(fixture.outcomesAtTimeout == [.unknown])
 
     effects = fixture.receiveFromAll(Self.greater, age: age)
     #expect(effects.receiptOutcomes == [outcome])
+  }
+
+  /// The datagrams were sent as the stall began, so their age lacks its 30 s.
+  @Test func `an earlier write that has waited in the socket during a stall does not pass for a later one`() {
+    var fixture = Self.waiting()
+    fixture.skipTime(.seconds(30))
+
+    let effects = fixture.receiveFromAll(Self.greater, age: Self.older) + fixture.advance(by: .milliseconds(100))
+
+    #expect(effects.receiptOutcomes == [.unknown])
   }
 
   @Test(arguments: [Self.older, .unknown], [DurabilityState.inMemory, .stored])
@@ -180,9 +198,11 @@ struct RivalCopiesTests {
   /// The write is made 1.5 s after its request. The other stamp comes between the two.
   @Test func `a stamp is later if it is younger than the request, although the write had to wait`() {
     var fixture = NodeFixture()
-    fixture.requestSet(1, waitFor: .count(2), within: .seconds(1))
-    fixture.advance(by: .milliseconds(1500))
-    fixture.join([Peer(1)], responding: false)
+    fixture.join([Peer(1).nonAuthoritative])
+    fixture.requestSet(1, waitFor: .all, within: .seconds(1))
+    fixture.advance(by: .milliseconds(1400))
+    fixture.responding = []
+    #expect(fixture.advance(by: .milliseconds(100)).accepted == [fixture.stamp(1)])
 
     let effects = fixture.receiveGossip(fixture.stamp(0, in: .seconds(1)), age: .known(.seconds(1)))
 
@@ -235,29 +255,37 @@ struct RivalCopiesTests {
     fixture.receiveGossip(Self.greater, age: .unknown)
     _ = fixture.handle(.stored)
 
-    var effects = fixture.receiveGossip(latest, age: Self.later)
+    var effects = fixture.receiveGossip(latest, age: Self.later) + fixture.advance(by: .milliseconds(20))
     #expect(effects.results == [])
 
-    effects = fixture.handle(.stored)
+    effects = fixture.handle(.stored) + fixture.advance(by: .milliseconds(50))
     #expect(effects.receiptOutcomes == [.copied])
   }
 
-  /// In a stream a member is always storing, and a datagram gives only the generation on its disk. The member's first
-  /// stamp is a later write, and the node never saw what came between ours and that one.
-  @Test(
-    arguments: [(beyondFirst: -5, outcomes: []), (beyondFirst: 1, outcomes: [.copied])] as [(Int, [Receipt.Outcome])])
-  func `the disk of a member that is storing counts only if it cannot hold a rival`(
-    beyondFirst: Int, outcomes: [Receipt.Outcome]
-  ) {
+  /// A datagram gives only the generation on a disk that is still storing. It may be that of a rival that we never saw.
+  @Test func `a greater generation on a member's disk is not a copy, until the disk reaches the stamp that we hold`() {
     var fixture = Self.waiting(for: .count(2))
-    fixture.receiveGossip(Self.greater, age: Self.later, .storing)
-    var message = Peer(1).holding(fixture.stamp(1), age: Self.later).message(.gossip)
-    message.sender.durability = .storing
-    message.sender.storedGeneration = UInt64(Int(Self.greater.generation) + beyondFirst)
+    let held = fixture.stamp(1)
 
-    let effects = fixture.receive(message: message)
+    var effects = fixture.receiveGossip(held, whileDiskHas: Self.greater.generation)
+    #expect(effects.receipts == [])
+    #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
 
-    #expect(effects.receiptOutcomes == outcomes)
+    // In a stream the disk never has the member's newest stamp.
+    effects = fixture.receiveGossip(fixture.stamp(0, in: .microseconds(2)), whileDiskHas: held.generation + 1)
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  @Test func `a member's disk counts at once if it has the later write of another waiting client`() {
+    var fixture = Self.waiting(for: .count(2))
+    fixture.requestSet(0, waitFor: .count(2), within: .seconds(1), id: 2)
+    let second = fixture.node.stamp
+    fixture.requestSet(1, id: 3)
+
+    let effects = fixture.receiveGossip(fixture.node.stamp, whileDiskHas: second.generation)
+
+    #expect(effects.receipts.map(\.stamp) == [Self.ours])
+    #expect(effects.receiptOutcomes == [.copied])
   }
 
   @Test(arguments: [0, 1, 2, 3] as [Int64]) func `with right clocks no wait fails as overwritten`(gap: Int64) {

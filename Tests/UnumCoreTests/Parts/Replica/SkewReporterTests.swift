@@ -21,14 +21,14 @@ struct SkewReporterTests {
 
   @Test func `a stamp from the future makes a node report how far the clocks differ`() throws {
     var fixture = NodeFixture.settled(peers: 1)
-    let fourYears = Duration.seconds(4 * 365 * 86_400)
+    let lead = Duration.seconds(51 * 365 * 86_400)
     var peer = Peer(1)
     // The node reads such a generation as the sender's clock, in microseconds.
-    peer.stamp = Stamp(generation: fixture.now.wall + UInt64(fourYears.microseconds), value: 1)
+    peer.stamp = Stamp(generation: fixture.now.wall + UInt64(lead.microseconds), value: 1)
 
     let skews = fixture.receive(from: peer).reportedSkews
 
     try #require(skews.count == 1)
-    #expect(abs(skews[0].inSeconds - fourYears.inSeconds) < 10)
+    #expect(abs(skews[0].inSeconds - lead.inSeconds) < 10)
   }
 }
