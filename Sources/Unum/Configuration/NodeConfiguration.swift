@@ -37,7 +37,7 @@ public struct NodeConfiguration: Sendable {
   /// them. A node votes if its ``name`` is among them, and then needs a ``dataDirectory``.
   ///
   /// With voters, writes are linearizable, and fail without a quorum. Without voters, every node takes writes, even in
-  /// a partition, and concurrent ones may overwrite each other.
+  /// a partition, and the later write wins.
   public var voters: [String] = []
   /// A directory, for this node alone, in which the value survives power cuts; nil keeps it in memory.
   public var dataDirectory: String?
