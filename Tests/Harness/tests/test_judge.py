@@ -22,7 +22,7 @@ from unum_harness.chaos.plan import Action, Step
 from unum_harness.chaos.queries import Member
 from unum_harness.chaos.report import Kind, Report
 from unum_harness.chaos.tolerance import Streak, Tolerance
-from unum_harness.chaos.truth import MAIN_SIDE, Status, Truth
+from unum_harness.chaos.truth import MAIN_SIDE, NEVER, Status, Truth
 from unum_harness.client import Response
 from unum_harness.stamp import Stamp, Timer, generation_at
 
@@ -162,18 +162,32 @@ def test_the_death_of_the_earlier_writer_excuses_no_wrong_order(partition):
 
 
 @pytest.mark.parametrize(
-    "corrected_at, gap, expected",
-    [(None, 0.4, []), (None, 0.6, [Kind.REORDERED]), (9.9, 0.4, []), (9.0, 0.4, [Kind.REORDERED])],
+    "until, gap, expected",
+    [(NEVER, 0.4, []), (NEVER, 0.6, [Kind.REORDERED]), (9.9, 0.4, []), (9.0, 0.4, [Kind.REORDERED])],
 )
-def test_a_wrong_clock_excuses_only_half_a_second_and_only_while_it_matters(partition, corrected_at, gap, expected):
-    partition.truth.record_clock(N2, is_right=False, now=1.0)
-    if corrected_at:
-        partition.truth.record_clock(N2, is_right=True, now=corrected_at)
+def test_a_fast_clock_excuses_only_half_a_second_and_only_while_it_matters(partition, until, gap, expected):
+    partition.truth.record_skew(3600, until)
 
     partition.confirm_write(N1, GREATER, begun=9.9, ended=10.0)
     partition.confirm_write(N2, SMALLER, begun=10.0 + gap, ended=11.0)
 
     assert partition.violations == expected
+
+
+@pytest.mark.parametrize(
+    "until, majority_since, expected",
+    [(NEVER, 14.1, []), (NEVER, 13.9, [Kind.REORDERED]), (5.1, 14.1, []), (4.9, 14.1, [Kind.REORDERED])],
+)
+def test_a_slow_clock_excuses_only_a_process_that_may_have_heard_no_third_clock(until, majority_since, expected):
+    scenario = Scenario(node_count=5, node=N1)
+    scenario.truth.record_skew(-3600, until)
+    scenario.start(N2, now=5.0)
+    scenario.start(N3, now=majority_since)
+
+    scenario.confirm_write(N1, GREATER, begun=18.0, ended=18.1)
+    scenario.confirm_write(N2, SMALLER, begun=20.0, ended=20.1)
+
+    assert scenario.violations == expected
 
 
 def test_a_node_must_end_with_the_last_write_once_it_has_had_time_to_spread(partition):
@@ -188,9 +202,9 @@ def test_a_node_must_end_with_the_last_write_once_it_has_had_time_to_spread(part
 
 @pytest.mark.parametrize(
     "node_count, expected",
-    [(3, "restart restart restart restart"), (5, "skew restart sync restart"), (9, "skew skew sync sync")],
+    [(3, "restart restart restart restart"), (4, "skew restart sync restart")],
 )
-def test_a_plan_keeps_wrong_clocks_below_half_of_a_majority(node_count, expected):
+def test_a_plan_has_one_wrong_clock_at_a_time_and_only_if_a_majority_outvotes_it(node_count, expected):
     steps = [
         Step(1.0, (N1,), Action.SKEW),
         Step(2.0, (N2,), Action.SKEW),

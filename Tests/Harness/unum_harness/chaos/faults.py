@@ -12,7 +12,7 @@ from unum_harness.chaos.nodes import node_name
 from unum_harness.chaos.observer import Observer
 from unum_harness.chaos.plan import Action, Step
 from unum_harness.chaos.report import Kind, Report
-from unum_harness.chaos.truth import MAIN_SIDE, Status, Truth
+from unum_harness.chaos.truth import MAIN_SIDE, NEVER, Status, Truth
 from unum_harness.stamp import Stamp
 from unum_harness.tools import clock
 
@@ -32,9 +32,14 @@ class Faults:
         self._counts: collections.Counter[Action] = collections.Counter()
         self._background_threads: dict[int, threading.Thread] = {}  # By node.
         self._rotation_threads: list[threading.Thread] = []
+        self._last_skewed: Sequence[int] = ()
 
     def perform(self, step: Step) -> None:
         self._await_background_actions(step.nodes)
+        if step.action == Action.SKEW:
+            # The process with the previous wrong clock may still be stopping.
+            self._await_background_actions(self._last_skewed)
+            self._last_skewed = step.nodes
         self._counts[step.action] += 1
         self.report.log(str(step))
         if step.action in BACKGROUND_ACTIONS:
@@ -166,14 +171,14 @@ class Faults:
 
     def skew(self, node: int, seconds: int) -> None:
         self.engine.clock_skews[node] = seconds
-        self.truth.record_clock(node, is_right=False, now=time.monotonic())
+        self.truth.record_skew(seconds, until=NEVER)
         self.restart(node)
 
     def sync(self, node: int) -> None:
         """Ends a skew: checks in the log that the clock was really wrong, and restarts with the right one."""
         seconds = self.engine.clock_skews.pop(node)
         self.stop(node)
-        self.truth.record_clock(node, is_right=True, now=time.monotonic())
+        self.truth.record_skew(seconds, until=time.monotonic())
         if not clock.shows(self.engine.logs(node), seconds):
             self.report.failure(f"the clock of {node_name(node)} was not wrong by {seconds} s")
         self.start(node)

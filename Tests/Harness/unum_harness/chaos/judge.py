@@ -8,7 +8,7 @@ delay can explain a value that nobody wrote, or a stamp that goes down.
 The later write must win: it must get a greater stamp than all that any node had acknowledged or shown when it began.
 The lower bounds in `truth.py` then make all nodes end with the last acknowledged write. That leaves three other ends:
 a write that overlapped it, one of unknown outcome that nobody had seen when it began, and, without disks, an earlier
-write if all processes that had the last one were killed.
+write if all processes that had the last one were killed. (`_check_order` says what a wrong clock excuses.)
 
 If a fault has begun or ended at a node during a request (`truth.has_changed`), most checks are skipped, because it is
 unknown which state the response belongs to. A node's *epoch* counts those changes.
@@ -148,14 +148,25 @@ class Judge:
             )
 
     def _check_order(self, request: Request, stamp: Stamp) -> None:
-        """No fault of the node or the network excuses a write that loses to an earlier one."""
+        """Only a wrong clock can excuse a write that loses to an earlier one."""
         # A generation that a wrong clock has put ahead stays ahead for twice as long, because writes count on from it.
-        were_clocks_right = self.truth.clocks_right_since <= request.sent_at - 2 * self.bounds.clock_error
+        were_clocks_right = self.truth.wrong_clock_until <= request.sent_at - 2 * self.bounds.clock_error
         margin = 0.0 if were_clocks_right else self.bounds.clock_error
         earlier = self.truth.greatest_known(request.sent_at - margin)
-        if earlier and stamp < earlier:
-            text = f"{request.node_name} confirmed a write as {stamp.parts}, which loses to the earlier {earlier.parts}"
+        if earlier is None or stamp >= earlier:
+            return
+        text = f"{request.node_name} confirmed a write as {stamp.parts}, which loses to the earlier {earlier.parts}"
+        if self._may_follow_slow_clock(request):
+            self.report.log(f"{text}; a slow clock may be one of only two that it has compared")
+        else:
             self._tolerance.report_once(Kind.REORDERED, text, key=(request.node, "order", request.state.epoch))
+
+    def _may_follow_slow_clock(self, request: Request) -> bool:
+        """Of two clocks, a process goes by the earlier. It is sure to know a third only while it has a majority."""
+        state = request.state
+        has_lived_with_slow_clock = state.started_at <= self.truth.slow_clock_until
+        has_heard_majority = state.quorum_since <= request.sent_at - self.bounds.members
+        return has_lived_with_slow_clock and not has_heard_majority
 
     def check_failed_write(self, request: Request, error: QueryError) -> None:
         if self.truth.has_changed(request.node, request.state):

@@ -215,19 +215,19 @@ def make_with_blackouts(rng: Random, node_count: int, seconds: float) -> list[St
 
 
 def with_few_wrong_clocks(steps: list[Step], node_count: int) -> list[Step]:
-    """Turns skews into plain restarts where the later write would not have to win.
+    """Turns skews into plain restarts, so that only one clock is wrong at a time, and any majority outvotes it.
 
-    A new process takes writes once it reaches a majority. Fewer than half of the clocks in that majority may be wrong.
+    Otherwise the later write would not have to win. Two fast clocks that meet put all later generations ahead.
     """
     majority = node_count // 2 + 1
-    maximum_wrong = (majority - 1) // 2
-    skewed: set[tuple[int, ...]] = set()
+    may_skew = majority >= 3
+    skewed = None
     result = []
     for step in steps:
-        if step.action == Action.SKEW and len(skewed) < maximum_wrong:
-            skewed.add(step.nodes)
-        elif step.action == Action.SYNC and step.nodes in skewed:
-            skewed.remove(step.nodes)
+        if step.action == Action.SKEW and may_skew and skewed is None:
+            skewed = step.nodes
+        elif step.action == Action.SYNC and step.nodes == skewed:
+            skewed = None
         elif step.action in (Action.SKEW, Action.SYNC):
             step = Step(step.time, step.nodes, Action.RESTART)
         result.append(step)

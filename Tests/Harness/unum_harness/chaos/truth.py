@@ -138,9 +138,9 @@ class Truth:
         self._introductions: dict[tuple[int, int], float] = {}
         # The greatest stamp that any node has acknowledged or shown, even if it was lost later.
         self._greatest_known = LowerBound()
-        self._nodes_with_wrong_clocks: set[int] = set()
-        # Since when all clocks have been right; NEVER while one is wrong.
-        self.clocks_right_since = LONG_AGO
+        # Until when a clock was wrong, and until when one was slow; NEVER while that lasts. At most one is wrong.
+        self.wrong_clock_until = LONG_AGO
+        self.slow_clock_until = LONG_AGO
 
     # States.
 
@@ -188,13 +188,11 @@ class Truth:
             self.nodes_with_old_keys = set(nodes)
             self._update_connectivity(now)
 
-    def record_clock(self, node: int, is_right: bool, now: float) -> None:
-        with self._lock:
-            if is_right:
-                self._nodes_with_wrong_clocks.remove(node)
-            else:
-                self._nodes_with_wrong_clocks.add(node)
-            self.clocks_right_since = NEVER if self._nodes_with_wrong_clocks else now
+    def record_skew(self, seconds: float, until: float) -> None:
+        """Records that a node's clock is this far ahead. `until` is NEVER at first, and later the time of the end."""
+        self.wrong_clock_until = until
+        if seconds < 0:
+            self.slow_clock_until = until
 
     def _reachable_from(self, node: int) -> set[int]:
         """Includes the node itself, if it is up."""
