@@ -163,8 +163,9 @@ def is_steady(cluster, observation):
 
 
 def the_switch_works(cluster):
-    """4. A forced write with all addresses reaches the sound hosts, also if the faulty one is first."""
+    """4. A write with all addresses reaches the sound hosts, forced or not, also if the faulty one is first."""
     for machines in faulty_first_and_last(cluster):
+        require_write(cluster, through=machines, reaching=sound_machines(cluster))
         require_write(cluster, "--force", through=machines, reaching=sound_machines(cluster))
 
 
@@ -445,7 +446,7 @@ def paused_node(cluster, machine):
 def paused_machine_with_an_abandoned_write(cluster, machine):
     connection = machine.node.connect()
     assert connection.ask("GET /get", cluster.authorization).status == 200
-    abandoned_write = f"POST /set/{cluster.new_value()}?force"
+    abandoned_write = f"POST /set/{cluster.new_value()}"
     machine.node.process.pause()
     machine.watch.pause()
     machine.host.drop("iif eth0")

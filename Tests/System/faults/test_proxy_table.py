@@ -193,7 +193,7 @@ def the_lock_changes_hands(holders):
 def writes_work_again(site):
     """6. After the repair, a write through the proxy succeeds, and reaches the watch."""
     value = site.cluster.new_value()
-    site.cluster.await_success(f"set {value} --force", [site.proxy], RECOVERY_TIME)
+    site.cluster.await_success(f"set {value}", [site.proxy], RECOVERY_TIME)
     site.await_watched(value)
 
 
@@ -281,13 +281,13 @@ def switch(site, fault, judge):
     with fault:
         # The watch comes first, because other requests would change whose turn it is in a round robin.
         value = site.cluster.new_value()
-        site.cluster.await_success(f"set {value} --force --wait majority", site.sound)
+        site.cluster.await_success(f"set {value} --wait majority", site.sound)
         judge.check(the_watch_follows_or_warns, site, value)
         judge.check(the_watch_finds_a_sound_node, site, value)
         # Three writes in a row meet each node of a round robin.
         for _ in site.cluster.machines:
             value = site.cluster.new_value()
-            writes[value] = site.unum(f"set {value} --force")
+            writes[value] = site.unum(f"set {value}")
     judge.check(writes_work_again, site)
 
     values = [value for _generation, value in site.written_stamps()]
@@ -381,7 +381,7 @@ def with_imitated_sni(config):
 def test_the_recipe_works_with_the_default_sni_of_newer_haproxies(network):
     site = Site(network, lambda cluster: HAProxy(cluster, with_imitated_sni(recipe())))
 
-    assert site.unum("set 1 --force").has_succeeded
+    assert site.unum("set 1").has_succeeded
 
 
 def test_a_reload_of_the_recipe_ends_the_streams_that_no_check_guards_any_more(network):
@@ -411,7 +411,7 @@ def test_a_pool_that_was_filled_during_a_pause_takes_the_next_write(network):
         for client in clients:
             assert client.response().status == 200
 
-        response = clients[0].ask("POST /set/1?force", site.cluster.authorization)
+        response = clients[0].ask("POST /set/1", site.cluster.authorization)
 
     assert response.status == 200, response.text
 
@@ -426,7 +426,7 @@ def test_a_watch_keeps_its_stream_on_the_last_node_while_it_looks_for_a_better_o
     until(lambda: state_of(site, survivor) == "cut_off")
     until(lambda: is_connecting(site.proxy.host), description="the watch tries a vanished host")
 
-    write = site.cluster.unum("set 1 --force", [survivor])
+    write = site.cluster.unum("set 1", [survivor])
 
     assert write.has_succeeded
     site.await_watched("1")
