@@ -104,13 +104,20 @@ struct ClusterClockTests {
 
   // MARK: One comparison
 
-  /// The round trip takes 100 ms. Two members give the same reading, in microseconds after the ping.
+  /// The round trip takes 100 ms. Two members give the same reading, in microseconds after the ping. The guess
+  /// that it was taken halfway at most doubles the difference that is certain.
   @Test(arguments: [
-    (reading: -1, offset: -50_001),
+    (reading: -80_000, offset: -130_000),
+    (reading: -50_000, offset: -100_000),
+    (reading: -20_000, offset: -40_000),
+    (reading: -1, offset: -2),
     (reading: 0, offset: 0),
     (reading: 70_000, offset: 0),
     (reading: 100_000, offset: 0),
-    (reading: 100_001, offset: 50_001),
+    (reading: 100_001, offset: 2),
+    (reading: 120_000, offset: 40_000),
+    (reading: 150_000, offset: 100_000),
+    (reading: 180_000, offset: 130_000),
   ])
   func `a reading between our ping and its ack agrees with us, and any other counts as taken halfway`(
     reading: Int, offset: Int

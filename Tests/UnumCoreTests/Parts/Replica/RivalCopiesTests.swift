@@ -176,13 +176,20 @@ struct RivalCopiesTests {
     #expect(fixture.outcomesAtTimeout == [.tooFewCopies])
   }
 
-  /// Hosts that set one timed value at once must all succeed.
-  @Test(arguments: [(Self.later, Receipt.Outcome.copied), (Self.older, .overwritten)])
-  func `the same timed value passes only if it is later`(age: StampAge, outcome: Receipt.Outcome) {
+  /// Hosts that set one timed value at once must all succeed. The request is 10 ms old.
+  @Test(arguments: [
+    (age: Duration.zero, then: Int64(0), outcome: Receipt.Outcome.copied),
+    (age: .milliseconds(110), then: 0, outcome: .copied),
+    (age: .microseconds(110_001), then: 0, outcome: .overwritten),
+    (age: .microseconds(10_001), then: 1, outcome: .overwritten),
+  ])
+  func `the same value with the same timer passes unless it is over 100 ms earlier`(
+    age: Duration, then: Int64, outcome: Receipt.Outcome
+  ) {
     var fixture = Self.waiting(.setTimed(1, for: .seconds(9), then: 0))
-    let same = Stamp.timed(generation: Self.greater.generation, value: 1, seconds: 9, then: 0)
+    let other = Stamp.timed(generation: Self.greater.generation, value: 1, seconds: 9, then: then)
 
-    let effects = fixture.receiveFromAll(same, age: age)
+    let effects = fixture.receiveFromAll(other, age: .known(age))
 
     #expect(effects.receiptOutcomes == [outcome])
   }
