@@ -326,6 +326,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
   @Test(arguments: [
     (text: "7.-5", stamp: Stamp(generation: 7, value: -5)),
     (text: "\"7.5\"", stamp: Stamp(generation: 7, value: 5)),
+    (text: "2500000000000000.5", stamp: Stamp(generation: 2_500_000_000_000_000, value: 5)),
     (text: "-5", stamp: Stamp(generation: 0, value: -5)),
     (text: "0x10", stamp: Stamp(generation: 0, value: 16)),
     (text: "7.1.60000.-2", stamp: Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(60), then: -2))),
@@ -349,7 +350,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
   @Test(arguments: [
     "7.",  // No value.
     "-1.5",  // A negative generation.
-    "1000000000000001.5",  // A generation that is too high.
+    "2500000000000001.5",  // A generation that is too high.
     "0.1.1800000.0",  // A timer in generation 0.
     "7.1.999.0",  // A timer below one second.
   ])

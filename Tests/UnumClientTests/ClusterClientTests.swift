@@ -69,7 +69,7 @@ import UnumClient
     let (reader, writer) = (try makeClient(), try makeClient())
 
     #expect(try await reader.read().value == 5)
-    _ = try await writer.write(Write(.set(5), isForced: true))
+    try await writer.set(5)
 
     #expect(good.writeCount == 1)
     #expect(hung.writeCount == 0)
@@ -85,16 +85,6 @@ import UnumClient
     for _ in 1...2 { _ = try await client(node.address).read() }
 
     #expect(node.connectionCount == 2)
-  }
-
-  @Test func `a forced write prefers a node that can force it`() async throws {
-    let unable = try await FakeNode(.value(5), readyz: .node(200, "{}", fields: "Unum-Force: unavailable\r\n"))
-    let good = try await FakeNode(.value(5))
-
-    _ = try await client(unable.address, good.address).write(Write(.set(5), isForced: true))
-
-    #expect(unable.writeCount == 0)
-    #expect(good.writeCount == 1)
   }
 
   @Test func `a request for text passes a node of another cluster`() async throws {
@@ -201,7 +191,7 @@ import UnumClient
     #expect(written.stamp.value == 9)
     #expect(unready.writeCount == 0)
     let risks = [
-      "so its value may be stale", "which may lack this write, and may undo it, above all if it was not forced",
+      "so its value may be stale", "which may lack this write until they meet again",
     ]
     #expect(log.all == risks.map { "warning \(cutOff.address) is cut off from the majority, \($0)" })
   }

@@ -55,7 +55,7 @@ extension SimulatedCall {
   }
 
   fileprivate var sendsNothingAfterUnknownOutcome: Bool {
-    guard kind.isWrite else { return error?.code != .unknown }
+    guard kind == .write else { return error?.code != .unknown }
     let lost = requests.firstIndex { nodes[$0.index].behaviour == .losesResponse }
     guard let lost else { return error?.code != .unknown }
     return lost == requests.count - 1 && error?.code == .unknown
@@ -70,7 +70,7 @@ extension SimulatedCall {
   fileprivate func usesSoundNode(of cluster: String?) -> Bool {
     if let decider, nodes[decider].head?.state == .ready {
       let behaviour = nodes[decider].behaviour
-      return behaviour == .refusesRequest || (behaviour == .losesResponse && kind.isWrite)
+      return behaviour == .refusesRequest || (behaviour == .losesResponse && kind == .write)
     }
     let soundIndices = nodes.indices.filter { isSound(nodes[$0]) && nodes[$0].head?.cluster == cluster }
     return soundIndices.isEmpty || soundIndices.contains { $0 == server }
@@ -79,8 +79,7 @@ extension SimulatedCall {
   private func isSound(_ node: SimulatedNode) -> Bool {
     switch node.behaviour {
     case .sound, .otherCluster: true
-    case .slowDisk, .degradedDisk: !kind.isWrite
-    case .cannotForce: kind != .forcedWrite
+    case .slowDisk, .degradedDisk: kind != .write
     default: false
     }
   }
@@ -93,7 +92,7 @@ extension SimulatedCall {
 
   /// Each address may cost the delay of one probe, and each node that gets the request may cost two responses.
   fileprivate var waitsForNoTimeout: Bool {
-    guard kind != .write, let quickest = nodes.filter({ $0.behaviour == .sound }).map(\.latency).min() else {
+    guard let quickest = nodes.filter({ $0.behaviour == .sound }).map(\.latency).min() else {
       return true
     }
     let requestTime = requests.map { nodes[$0.index].latency }.reduce(.zero, +)

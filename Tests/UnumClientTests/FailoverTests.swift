@@ -28,10 +28,18 @@ struct FailoverTests {
   }
 
   @Test func `the next probe follows 100 ms of silence, and a failure or a flawed answer at once`() {
-    let call = SimulatedCall(.forcedWrite, nodes([.hung, .closed, .cutOff, .hung, .sound, .sound]))
+    let call = SimulatedCall(.write, nodes([.hung, .closed, .cutOff, .hung, .sound, .sound]))
 
     #expect(call.probes.map(\.at) == [0, 100, 101, 102, 202].map(Duration.milliseconds))
     #expect(call.server == 4)
+  }
+
+  @Test func `a silent address delays a write by 100 ms, and does not get it`() {
+    let call = SimulatedCall(.write, [hung, sound])
+
+    #expect(call.requests.map(\.index) == [1])
+    // The probe and the write take a millisecond each.
+    #expect(call.elapsed == .milliseconds(102))
   }
 
   @Test func `at most eight probes are open`() {
@@ -40,26 +48,24 @@ struct FailoverTests {
     #expect(call.probes.suffix(2).map(\.at) == [.milliseconds(700), SimulatedNode.timeout])
   }
 
-  @Test(arguments: [(CallKind.write, "shop"), (.forcedWrite, nil), (.read, nil)] as [(CallKind, String?)])
-  func `a plain write, and any call without the cluster's name, gives earlier addresses two seconds`(
-    kind: CallKind, cluster: String?
-  ) {
-    #expect(SimulatedCall(kind, [slow, sound], cluster: cluster).server == 0)
+  @Test(arguments: CallKind.allCases)
+  func `a call without the cluster's name gives earlier addresses two seconds`(kind: CallKind) {
+    #expect(SimulatedCall(kind, [slow, sound], cluster: nil).server == 0)
 
-    let call = SimulatedCall(kind, [hung, hung, sound], cluster: cluster)
+    let call = SimulatedCall(kind, [hung, hung, sound], cluster: nil)
     #expect(call.server == 2)
     #expect((.milliseconds(2100) ... .milliseconds(2101)).contains(call.elapsed))
   }
 
   @Test func `an overtaken node serves if the winner fails`() {
-    let call = SimulatedCall(.forcedWrite, [slow, SimulatedNode(behaviour: .busy)])
+    let call = SimulatedCall(.write, [slow, SimulatedNode(behaviour: .busy)])
 
     #expect(call.requests.map(\.index) == [1, 0])
     #expect(call.server == 0)
   }
 
   @Test func `a cut-off node is used after one shared wait`() {
-    let call = SimulatedCall(.forcedWrite, nodes([.cutOff, .hung, .hung]))
+    let call = SimulatedCall(.write, nodes([.cutOff, .hung, .hung]))
 
     #expect(call.server == 0)
     #expect(call.elapsed < SimulatedNode.timeout + .milliseconds(200))
@@ -67,11 +73,10 @@ struct FailoverTests {
 
   @Test(
     arguments: [
-      (CallKind.forcedWrite, [.cutOff, .degradedDisk, .cannotForce], 2),
-      (.forcedWrite, [.cutOff, .degradedDisk], 1),
-      (.forcedWrite, [.slowDisk, .cannotForce], 1),
+      (CallKind.write, [.cutOff, .degradedDisk, .slowDisk], 2),
+      (.write, [.cutOff, .degradedDisk], 1),
+      (.write, [.slowDisk, .sound], 1),
       (.write, [.degradedDisk, .slowDisk], 1),
-      (.write, [.cannotForce, .sound], 0),
       (.write, [.unready, .cutOff], 1),
       (.slowRead, [.degradedDisk, .sound], 0),
       (.read, [.cutOff, .busy], 0),
@@ -88,25 +93,19 @@ struct FailoverTests {
 
   // MARK: The next call
 
-  @Test func `an overtaken address regains its place after ten seconds`() {
-    let first = SimulatedCall(.read, [slow, sound])
-    let second = SimulatedCall(.read, [sound, sound], table: first.table, at: .seconds(9))
-    let third = SimulatedCall(.read, [sound, sound], table: second.table, at: .seconds(11))
+  @Test(arguments: CallKind.allCases)
+  func `an overtaken address regains its place after ten seconds`(kind: CallKind) {
+    let first = SimulatedCall(kind, [slow, sound])
+    let second = SimulatedCall(kind, [sound, sound], table: first.table, at: .seconds(9))
+    let third = SimulatedCall(kind, [sound, sound], table: second.table, at: .seconds(11))
 
     #expect([first, second, third].map(\.server) == [1, 1, 0])
   }
 
-  @Test func `a plain write goes to the overtaken address, however long the overtaking request took`() {
-    let slower = SimulatedNode(behaviour: .sound, latency: .milliseconds(1900))
-    let forced = SimulatedCall(.forcedWrite, [slower, SimulatedNode(behaviour: .sound, latency: .seconds(1))])
-    let plain = SimulatedCall(.write, [slow, sound], table: forced.table, at: .seconds(3))
-
-    #expect([forced.server, plain.server] == [1, 0])
-  }
-
   @Test(arguments: [SimulatedNode.Behaviour.closed, .hung])
   func `an address that has failed, or used up its two seconds, costs time only once`(fault: SimulatedNode.Behaviour) {
-    let first = SimulatedCall(.write, nodes([fault, .sound]))
+    // Only a call without the cluster's name waits that long.
+    let first = SimulatedCall(.write, nodes([fault, .sound]), cluster: nil)
     let second = SimulatedCall(.write, nodes([fault, .sound]), table: first.table, at: .seconds(3600))
 
     #expect(second.probes.map(\.index) == [1])

@@ -88,7 +88,7 @@ import Testing
 
     #expect(try await hedgedRead(with: client).value == 5)
     await hung.waitForClosedConnections(1)
-    let preferred = client.table.withLockedValue { $0.ordered(client.resolver.nodes, for: .write, at: .now).first }
+    let preferred = client.table.withLockedValue { $0.ordered(client.resolver.nodes, at: .now).first }
     #expect(preferred?.name == good.address)
   }
 

@@ -58,29 +58,39 @@ import Testing
     #expect(seen.stamp == .initial)
   }
 
-  @Test(arguments: ["cut_off", "unready"]) func `without a connected node a request fails`(state: String) async throws {
+  @Test(arguments: ["cut_off", "unready"]) func `without a connected node a read fails`(state: String) async throws {
     let (node, client) = try await makeLaggingNode(state: state)
 
     await #expect(throws: StoreError.self) { try await client.read() }
-    await #expect(throws: StoreError.self) { try await client.set(5) }
 
-    #expect(node.requests.count == 2)
-    #expect(node.requests.allSatisfy { $0.contains("seen=7.1") })
+    #expect(node.requests.map { $0.contains("seen=7.1") } == [true])
   }
 
-  /// `sendsSeen` has an entry for each request. A write that depends on the current value first tries with `seen=`.
-  @Test(arguments: [
-    (Write.Change.set(5), [false]),
-    (.setTimed(5, for: .seconds(9), then: 0), [false]),
-    (.setTimed(5, for: .seconds(9), then: nil), [true, false]),
-    (.setBit(0, to: true), [true, false]),
-  ])
-  func `a forced write gets through at once`(change: Write.Change, sendsSeen: [Bool]) async throws {
-    let (node, client) = try await makeLaggingNode(state: "cut_off")
+  @Test(
+    arguments: [
+      Write(.set(1)), Write(.set(1), isForced: true), Write(.setTimed(1, for: .seconds(9), then: 0)),
+      Write(.setTimed(1, for: .seconds(9), then: nil)),
+    ], ["ready", "cut_off"])
+  func `a write that finds its node behind is repeated at once, without the stamp`(write: Write, state: String)
+    async throws
+  {
+    let (node, client) = try await makeLaggingNode(state: state)
 
-    _ = try await client.write(Write(change, isForced: true))
+    _ = try await client.write(write)
 
-    #expect(node.requests.map { $0.contains("seen=") } == sendsSeen)
+    #expect(node.requests.map { $0.contains("seen=") } == [true, false])
+  }
+
+  @Test func `a write goes to a node that has the stamp before it does without`() async throws {
+    let (lagging, _) = try await makeLaggingNode(state: "ready")
+    let current = try await FakeNode(.value(0, generation: 8))
+    let client = try client(lagging.address, current.address)
+    client.recordStamp(stamp, fromCluster: FakeNode.cluster)
+
+    try await client.set(0)
+
+    #expect([lagging.writeCount, current.writeCount] == [1, 1])
+    #expect(current.requests.last?.contains("seen=7.1") == true)
   }
 
   /// This node responds with the lower stamp 1.5 instead of refusing, as a node with voters does.

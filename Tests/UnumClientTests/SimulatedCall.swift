@@ -4,7 +4,7 @@
 
 struct SimulatedNode: CustomStringConvertible {
   enum Behaviour: CaseIterable {
-    case sound, cutOff, slowDisk, degradedDisk, cannotForce, otherCluster
+    case sound, cutOff, slowDisk, degradedDisk, otherCluster
     // These answer a probe, and then fail the request.
     case unready, denies, busy, behind, refusesRequest, cutOffAndRefusesRequest, losesResponse
     // These answer nothing.
@@ -30,7 +30,6 @@ struct SimulatedNode: CustomStringConvertible {
     case .unready: NodeHeaders(state: .unready, cluster: "shop")
     case .slowDisk: NodeHeaders(state: .ready, cluster: "shop", diskFault: .slow)
     case .degradedDisk: NodeHeaders(state: .ready, cluster: "shop", diskFault: .degraded)
-    case .cannotForce: NodeHeaders(state: .ready, cluster: "shop", cannotForce: true)
     case .otherCluster: NodeHeaders(state: .ready, cluster: "staging")
     default: NodeHeaders(state: .ready, cluster: "shop")
     }
@@ -100,7 +99,7 @@ struct SimulatedCall {
     start = Self.epoch + time
     failover = Failover(kind, probeDelay: Self.probeDelay)
     let endpoints = Array(Self.endpoints.prefix(nodes.count))
-    failover.update(table.ordered(endpoints, for: kind, at: start), expectsMore: false)
+    failover.update(table.ordered(endpoints, at: start), expectsMore: false)
     while server == nil, error == nil { take(failover.nextStep(at: now, with: &self.table)) }
   }
 
@@ -122,7 +121,7 @@ struct SimulatedCall {
     case .fail(let node, let failure):
       decider = index(of: node)
       error = StoreError(decidedBy: failure)
-    case .giveUp(let failures): error = StoreError(afterAll: failures, isWrite: kind.isWrite)
+    case .giveUp(let failures): error = StoreError(afterAll: failures, isWrite: kind == .write)
     }
   }
 

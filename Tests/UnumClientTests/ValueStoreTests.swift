@@ -102,7 +102,7 @@ import UnumHTTP
 
     let written = try await store.set(5)
     #expect(store.current == written.stamp)
-    #expect(written == WriteResult(stamp: Stamp(generation: 1, value: 5)))
+    #expect(written == WriteResult(stamp: Stamp(generation: written.stamp.generation, value: 5)))
     #expect(try await store.read() == written.stamp)
 
     var stamps = store.watch().makeAsyncIterator()
@@ -111,6 +111,8 @@ import UnumHTTP
     #expect(try await stamps.next() == next)
 
     await expectError(.noVoters) { try await store.add(1) }
+    await expectError(.noVoters) { try await store.setBit(0, to: true) }
+    #expect(try await store.read() == next)
     await expectError(.noVoters) { try await store.set(7, ifCurrent: .initial) }
   }
 
@@ -185,7 +187,10 @@ import UnumHTTP
     let client = try client(address)
     try await withStore(.node, at: address) { _, node in
       let store: any ValueStore = kind == .node ? node : client
-      for _ in 1...5 { try await store.set(1) }
+      // The first cluster's generation is a day ahead of the clock, so the second cluster's writes stay below it.
+      let microsecondsInDay: UInt64 = 86_400_000_000
+      try await node.notify(Stamp(generation: node.set(1).stamp.generation + microsecondsInDay, value: 1))
+      try await store.set(1)
     }
     await #expect(throws: StoreError.self, "no node runs") { try await client.read() }
 
@@ -195,9 +200,7 @@ import UnumHTTP
       var expected = try await node.set(0).stamp
       switch use {
       case .read: #expect(try await store.read() == expected)
-      case .write:
-        try await store.setBit(2, to: true)
-        expected = Stamp(generation: 2, value: 0b100)
+      case .write: expected = try await store.set(0).stamp
       case .watch: #expect(try await store.firstWatched() == expected)
       case .current:
         async let _ = client.run()
@@ -224,43 +227,49 @@ import UnumHTTP
 
   /// A shortfall is a way in which an applied write did less than was asked.
   @Test(arguments: Kind.allCases)
-  func `a write reports its shortfalls`(kind: Kind) async throws {
-    try await withStore(kind) { store, node in
-      var write = Write(.set(5), isForced: true)
-      let forced = try await store.write(write)
-      #expect(forced.shortfalls.isEmpty)
-
-      // A forced write takes its generation from the clock, so it cannot jump over a stamp that is far ahead.
-      try await node.notify(Stamp(generation: forced.stamp.generation * 2, value: 6))
-      let plain = try await store.write(write)
-      #expect(plain.shortfalls == [.notForced])
-
-      write.copies = .count(2)
-      write.timeout = .milliseconds(1)
-      let waiting = write
-      let error = await #expect(throws: StoreError.self) { try await store.write(waiting) }
-      #expect(error?.shortfalls == [.notForced, .tooFewCopies])
+  func `a write that gets too few copies reports that shortfall`(kind: Kind) async throws {
+    try await withStore(kind) { store, _ in
+      let error = await #expect(throws: StoreError.self) {
+        try await store.set(1, waitFor: .count(2), timeout: .milliseconds(1))
+      }
+      #expect(error?.shortfalls == [.tooFewCopies])
     }
   }
 
-  enum Setter: CaseIterable { case plain, timed, bit }
+  enum Setter: CaseIterable { case plain, timed }
 
   @Test(arguments: Kind.allCases, Setter.allCases)
-  func `each setter can force its write, and a stamp says which bits are on`(kind: Kind, setter: Setter) async throws {
-    // The initial value, 42, with bit 63 set.
-    let value = Int64.min | 0b101010
-    try await withStore(kind) { store, _ in
+  func `each setter can force its write on a node that waits for the others`(kind: Kind, setter: Setter) async throws {
+    try await withStore(kind, isReady: false) { store, node in
+      await expectError(.notReady) { try await store.set(1) }
+
       let written =
         switch setter {
-        case .plain: try await store.set(value, force: true)
-        case .timed: try await store.set(value, for: .seconds(3600), force: true)
-        case .bit: try await store.setBit(63, to: true, force: true)
+        case .plain: try await store.set(1, force: true)
+        case .timed: try await store.set(1, for: .seconds(3600), then: 0, force: true)
         }
 
-      #expect(written.stamp.generation > 1_000_000_000_000, "a forced generation comes from the clock")
-      // Bits -1 and 64 are out of range, and count as off.
+      #expect(written.stamp.value == 1)
+      #expect(node.current == written.stamp)
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `with voters a store sets a single bit, and a stamp says which bits are on`(kind: Kind) async throws {
+    try await withStore(kind, hasVoters: true) { store, _ in
+      let written = try await store.setBit(63, to: true)
+
+      // The initial value, 42, has the bits 1, 3 and 5. Bits -1 and 64 are out of range, and count as off.
       let bitsOn = (-1...64).filter { written.stamp.isOn(bit: $0) }
       #expect(bitsOn == [1, 3, 5, 63])
+    }
+  }
+
+  @Test(arguments: Kind.allCases)
+  func `with voters a forced write counts by one, like any other`(kind: Kind) async throws {
+    try await withStore(kind, hasVoters: true) { store, _ in
+      let written = try await store.set(1, force: true)
+      #expect(written.stamp == Stamp(generation: 1, value: 1))
     }
   }
 
@@ -318,7 +327,7 @@ import UnumHTTP
 
   @Test(arguments: Kind.allCases, [false, true])
   func `a task that is cancelled already reads and writes nothing`(kind: Kind, hasVoters: Bool) async throws {
-    try await withStore(kind, hasVoters: hasVoters) { store, _ in
+    try await withStore(kind, hasVoters: hasVoters) { store, node in
       await Task {
         unsafe withUnsafeCurrentTask { unsafe $0?.cancel() }
         await expectError(.cancelled) { try await store.set(5) }
@@ -327,7 +336,7 @@ import UnumHTTP
       }.value
 
       let first = try await store.set(6)
-      #expect(first.stamp == Stamp(generation: 1, value: 6))
+      #expect(node.history.map(\.stamp) == [.initial, first.stamp])
     }
   }
 
@@ -392,7 +401,7 @@ extension UnumNode {
   /// Does what `/notify` does.
   fileprivate func notify(_ stamp: Stamp) async throws {
     _ = try await withCheckedThrowingContinuation { continuation in
-      merge(stamp, Lineage.unknown, from: "client", via: nil) { continuation.resume(with: $0) }
+      merge(stamp, from: "client", via: nil) { continuation.resume(with: $0) }
     }
   }
 }

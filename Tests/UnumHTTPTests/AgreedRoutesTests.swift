@@ -115,38 +115,50 @@ private struct TestServer {
     try await one.stop()
   }
 
-  @Test(arguments: [[], ["a"]])
-  func `a running timer shows in all responses, and blocks changes of single bits`(voters: [String]) async throws {
-    let one = try await start(voters: voters)
-    if !voters.isEmpty { try await one.waitForQuorum() }
+  @Test func `single bits can be changed, unless a timer runs`() async throws {
+    let one = try await start()
+    try await one.waitForQuorum()
 
-    // Without a timer, single bits can be set.
     try await one.expect("POST /set/0b1000", status: 200, containing: "8", etag: "1.8")
     try await one.expect("POST /set/bit-0/on", status: 200, containing: "9", etag: "2.9")
     try await one.expect("POST /set/bit-3/off", status: 200, containing: "1", etag: "3.1")
 
-    // With a timer, each response has the time left and the next value.
     let etag: Substring = "4.5.3600000.-1"
+    try await one.expect("POST /set/5?for=1h&then=-1", status: 200, containing: "5", etag: etag)
+    let refused = try await one.send("POST /set/bit-1/on", acceptJSON)
+    refused.expect(status: 409, containing: #""timer_running""#, etag: etag)
+    try expectHourLeft(in: refused, etag: etag)
+    try await one.stop()
+  }
+
+  /// Expects the time left of a timer of one hour, and the next value -1.
+  private func expectHourLeft(in response: RawResponse, etag: Substring) throws {
+    #expect(response.etag == etag, "\(response)")
+    #expect(response.head.contains(/Unum-Then: -1\b/.ignoresCase()), "\(response)")
+    // Any time over 2,000 s is accepted, because the test may be paused.
+    let timeLeftField = /Unum-Time-Left: (?<seconds>[23]\d{3})\.(?<milliseconds>\d{3})/.ignoresCase()
+    let left = try #require(response.head.firstMatch(of: timeLeftField))
+    #expect(response.body.contains("\"left_ms\":\(left.seconds)\(left.milliseconds),"))
+  }
+
+  @Test(arguments: [[], ["a"]])
+  func `a running timer shows in all responses`(voters: [String]) async throws {
+    let one = try await start(voters: voters)
+    if !voters.isEmpty { try await one.waitForQuorum() }
+
     // The hexadecimal number is the bit pattern of -1.
     let written = try await one.send("POST /set/5?for=1h&then=0xffffffffffffffff&wait=1&timeout=2m", acceptJSON)
     let read = try await one.send("GET /get", acceptJSON)
-    let refused = try await one.send("POST /set/bit-1/on", acceptJSON)
-    refused.expect(status: 409, containing: #""timer_running""#, etag: etag)
-    for response in [written, read, refused] {
-      #expect(response.etag == etag, "\(response)")
-      #expect(response.head.contains(/Unum-Then: -1\b/.ignoresCase()), "\(response)")
-      // Any time over 2,000 s is accepted, because the test may be paused.
-      let timeLeftField = /Unum-Time-Left: (?<seconds>[23]\d{3})\.(?<milliseconds>\d{3})/.ignoresCase()
-      let left = try #require(response.head.firstMatch(of: timeLeftField))
-      #expect(response.body.contains("\"left_ms\":\(left.seconds)\(left.milliseconds),"))
-    }
+    let generation = one.server.node.heldStamp.generation
+    for response in [written, read] { try expectHourLeft(in: response, etag: "\(generation).5.3600000.-1") }
     try await eventually("a later read has less time left") {
       try await one.send("GET /get", acceptJSON).body != read.body
     }
 
     // The members and the metrics show the timer too.
     let membersJSON = try await one.send("GET /members", acceptJSON).body
-    #expect(membersJSON.contains(/"left_ms":[23]\d{6},.*"stamp":\{"generation":4,/))
+    let shown = membersJSON.firstMatch(of: /"left_ms":[23]\d{6},.*"stamp":\{"generation":(?<generation>\d+),/)
+    #expect(shown?.generation == "\(generation)")
     let membersText = try await one.send("GET /members").body
     #expect(membersText.contains(/Timer: .*s left, then -1\./))
     try await one.expect("GET /metrics", status: 200, containing: "\nunum_timer_then -1\n")
@@ -165,7 +177,8 @@ private struct TestServer {
     "notify/1/9?then=0", "notify/1/9?for=0&then=0",
   ])
   func `a request with an invalid timer or bit changes nothing`(target: String) async throws {
-    let one = try await start(voters: [])
+    // Without voters, even a valid bit would be refused.
+    let one = try await start(voters: target.contains("bit") ? ["a"] : [])
     // The node must not adopt the stamp in `seen=` either.
     let separator = target.contains("?") ? "&" : "?"
 
@@ -203,7 +216,9 @@ private struct TestServer {
     let one = try await start(voters: [])
 
     try await one.expect("POST /add/1", status: 400, containing: "See the setting voters.")
-    try await one.expect("POST /set/1", "If-Match: *", status: 400, containing: "See the setting voters.")
+    try await one.expect("POST /set/1", #"If-Match: "0.42""#, status: 400, containing: "See the setting voters.")
+    try await one.expect("POST /set/bit-3/on", status: 400, containing: "See the setting voters.")
+    try await one.expect("POST /set/bit-3/on?force", acceptJSON, status: 400, containing: #""reason":"no_voters""#)
     try await one.expect("GET /get?linearizable", status: 400, containing: "See the setting voters.")
     try await one.expect("GET /get?linearizable&timeout=1s", status: 400, containing: "See the setting voters.")
     try await one.expect("GET /get?linearizable=false", status: 200, containing: "42", etag: "0.42")
@@ -212,6 +227,14 @@ private struct TestServer {
       let page = try await one.send("GET \(path)").body
       #expect(!page.contains(/agree|voters[ _]|role|\/add/.ignoresCase()), "\(path)")
     }
+    try await one.stop()
+  }
+
+  @Test func `without voters, a condition that every value meets is accepted`() async throws {
+    let one = try await start(voters: [])
+
+    #expect(try await one.send("POST /set/1", "If-Match: *").status == 200)
+    #expect(one.server.node.current?.value == 1)
     try await one.stop()
   }
 

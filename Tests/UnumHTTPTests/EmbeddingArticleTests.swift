@@ -33,7 +33,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
 
     try await app.test(.router) { client in
       let before = try await client.execute(uri: "/", method: .get)
-      try await node.set(1, force: true)
+      try await node.set(1)
       let after = try await client.execute(uri: "/", method: .get)
       #expect(before.status == .ok)
       #expect(after.status == .serviceUnavailable)
@@ -60,7 +60,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
     try await app.test(.router) { visitor in
       try await eventually("the client's service runs") { client.current != nil }
       let before = try await visitor.execute(uri: "/", method: .get)
-      try await client.set(1, force: true)
+      try await client.set(1)
       let after = try await visitor.execute(uri: "/", method: .get)
       #expect(before.status == .ok)
       #expect(after.status == .serviceUnavailable)

@@ -68,9 +68,9 @@ import UnumText
 
     let titleLineCount = 2
     let expected = [
-      "NAME         ADDRESS          HTTP  STATUS  VERSION  GENERATION  VALUE  RTT       COPY",
-      "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    3           -5     1.204 ms  this node",
-      "longer-name  10.0.0.200:7946  8080  alive   unknown  3           -5     1.204 ms  current",
+      "NAME         ADDRESS          HTTP  STATUS  VERSION  WRITTEN  VALUE  RTT       COPY",
+      "\"a\\u{A}b\"    10.0.0.1:7946    8080  alive   0.1.0    3        -5     1.204 ms  this node",
+      "longer-name  10.0.0.200:7946  8080  alive   unknown  3        -5     1.204 ms  current",
       "",
       "Value 42, generation 0.",
       "",

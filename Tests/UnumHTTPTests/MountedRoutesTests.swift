@@ -55,11 +55,11 @@ extension TestResponse {
   }
 
   @Test func `the routes work under a prefix, beside the application's own`() async throws {
-    try await withApplication(only: [.get, .set]) { client, _ in
+    try await withApplication(only: [.get, .set]) { client, node in
       let written = try await client.post("/unum/set/5")
 
       #expect(written.text == "5")
-      #expect(written.headers[.eTag] == #""1.5""#)
+      #expect(written.headers[.eTag] == #""\#(node.heldStamp.generation).5""#)
       #expect(written.headers[.unumState] == "ready")
       #expect(written.headers[.unumCluster] == "unum")
       #expect(try await client.get("/hello").text == "hello 5")
@@ -142,7 +142,7 @@ extension TestResponse {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
     let notifyKeys = NotifyKeys(keys.ring, cluster: "unum")
-    let body = try #require(notifyKeys.encrypt((stamp: stamp, lineage: .unknown, notifier: "n2")))
+    let body = try #require(notifyKeys.encrypt((stamp: stamp, notifier: "n2")))
     let access = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
 
     try await withApplication(keys: keys, access) { client, node in
@@ -162,7 +162,7 @@ extension TestResponse {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let senderKeys = hasKey ? keys : try ClusterKeys(text: ClusterKeys.generate())
     let notifyKeys = NotifyKeys(senderKeys.ring, cluster: "unum")
-    let body = try #require(notifyKeys.encrypt((stamp: .initial, lineage: .unknown, notifier: "n2")))
+    let body = try #require(notifyKeys.encrypt((stamp: .initial, notifier: "n2")))
     let headers: HTTPFields = [.contentType: NotifyBody.mediaType, .unumWantAddress: "true"]
 
     try await withApplication(keys: keys) { client, node in
@@ -177,8 +177,7 @@ extension TestResponse {
   @Test func `a node with a key accepts a notify only with a signature or a token`() async throws {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
-    // The lineage is unknown, because the request in `expectNotify` carries none.
-    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(of: stamp, .unknown, by: "n1")
+    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(of: stamp, by: "n1")
     let wrongSignature = String(signature.reversed())
     let withTokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
 

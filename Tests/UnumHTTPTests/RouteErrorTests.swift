@@ -56,16 +56,6 @@ struct RouteErrorTests {
     #expect(!RouteResponse(problem, .json).body.contains(secret))
   }
 
-  @Test func `the error of a write keeps the warning that it was not forced`() throws {
-    let warning = "Written, but not forced: why."
-    let result = Result<WriteResult, StoreError>.failure(formatter.notStored("full"))
-
-    let error = try #require(throws: StoreError.self) { try result.addingNotForcedWarning(warning).get() }
-
-    #expect(error.description.hasSuffix(warning))
-    #expect(RouteError(error, of: "n1").detail == error.description)
-  }
-
   @Test func `the error of an interrupted write begins with its outcome, and does not advise If-Match`() {
     let detail = RouteError.interrupted(by: .stopped, hasVoters: false).detail
     #expect(detail.hasPrefix("Outcome unknown: this node is stopping."))

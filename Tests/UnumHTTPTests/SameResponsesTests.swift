@@ -34,6 +34,8 @@ import UnumText
   private static let token = String(repeating: "w", count: 24)
   private static let authorization = "Authorization: Bearer \(token)"
   private static let json = "Accept: application/json"
+  /// A generation in the year 2096, which no write of this test reaches.
+  private static let future = 4_000_000_000_000_000
   private static let flags = "POST /ofrep/v1/evaluate/flags"
   private static let user = #"{"context":{"targetingKey":"user-1234"}}"#
 
@@ -42,6 +44,9 @@ import UnumText
     Row("GET /get", status: 200),
     Row("GET //get/?_=1", [json], status: 200),
     Row("HEAD /get?format=json", status: 200),
+
+    // This notify wins, because nobody has written yet. The one further down loses.
+    Row("POST /notify/7/777", [authorization], status: 200),
 
     // Writes, and their methods.
     Row("GET /set/5", status: 401),
@@ -55,17 +60,18 @@ import UnumText
     Row("HEAD /set/5", [authorization], status: 405),
     Row("DELETE /get", [json], status: 405),
     Row("OPTIONS /set/5", status: 200),
-    // These two need voters, which this node lacks.
+    // These three need voters, which this node lacks.
+    Row("POST /set/bit-3/on", [authorization], status: 400),
     Row("POST /add/1", [authorization], status: 400),
-    Row("POST /set/1", [authorization, #"If-Match: "3.50""#], status: 400),
+    Row("POST /set/1", [authorization, #"If-Match: "0.42""#], status: 400),
 
-    // Conditions and query parameters. The stamp is now 3.50: generation 3, value 50.
-    Row("GET /get", [#"If-None-Match: "1.5""#, #"If-None-Match: "3.50""#], status: 304),
-    Row("GET /get?after=3.50&wait=1ms", status: 204),
+    // Conditions and query parameters. `HELD` stands for the stamp that the node holds.
+    Row("GET /get", [#"If-None-Match: "1.5""#, #"If-None-Match: "HELD""#], status: 304),
+    Row("GET /get?after=HELD&wait=1ms", status: 204),
     Row("GET /get?after=1.5&wait=1s", status: 200),
     // The node is behind the stamp that these two clients have seen.
-    Row("GET /get?seen=9.7", status: 503),
-    Row("POST /set/1?seen=9.7", [authorization], status: 503),
+    Row("GET /get?seen=\(future).7", status: 503),
+    Row("POST /set/1?seen=\(future).7", [authorization], status: 503),
     Row("GET /get?seen=x", status: 400),
     // A misspelt parameter, and a repeated one.
     Row("GET /get?sen=1.5", status: 400),
@@ -142,20 +148,31 @@ import UnumText
     access.disconnectDetectionDelay = .longerThanAnyTest
   }
 
-  /// Sends all rows and checks their statuses. Returns the responses as text, with sorted fields and without dates.
-  private func responses(atPort port: Int, adding extraFields: [String] = []) async throws -> [String] {
+  /// Sends all rows and checks their statuses. Returns the responses as text, with sorted fields and without times.
+  private func responses(of node: UnumNode, atPort port: Int, adding extraFields: [String] = []) async throws
+    -> [String]
+  {
     var responses: [String] = []
     for row in Self.rows + Self.formRows {
+      let held = node.heldStamp.text
+      let fields = extraFields + row.fields.map { $0.replacing("HELD", with: held) } + extraFields
       let response = try await RawResponse(
-        to: row.line, extraFields + row.fields + extraFields, body: row.body, atPort: port)
+        to: row.line.replacing("HELD", with: held), fields, body: row.body, atPort: port)
       #expect(response.status == row.status, "\(row): \(response)")
       let lines = response.head.components(separatedBy: "\r\n").filter { !$0.hasPrefix("Date: ") }
-      responses.append("\(row.line): \(lines.sorted()) \(response.body)")
+      responses.append(Self.withoutTimes("\(row.line): \(lines.sorted()) \(response.body)", of: node.heldStamp))
     }
     let tooLong = try await RawResponse(
       to: "POST /set/1", extraFields, body: String(repeating: " ", count: 65_537), atPort: port)
     tooLong.expect(status: 413, containing: "65536 for writes")
     return responses
+  }
+
+  /// Each node takes its generations from the clock, so they differ between two nodes that get the same writes.
+  private static func withoutTimes(_ text: String, of held: Stamp) -> String {
+    guard held != .initial else { return text }
+    return text.replacing("\(held.generation)", with: "GENERATION")
+      .replacing(Timestamp(microseconds: held.generation).text, with: "TIME")
   }
 
   private func responsesOfServer(of node: UnumNode, adding extraFields: [String] = []) async throws -> [String] {
@@ -164,7 +181,7 @@ import UnumText
     defer { running.cancel() }
     try await node.waitUntilReady()
     let address = try #require(server.address)
-    return try await responses(atPort: Int(address.port), adding: extraFields)
+    return try await responses(of: node, atPort: Int(address.port), adding: extraFields)
   }
 
   @Test func `the server and the mounted routes give the same responses`() async throws {
@@ -180,7 +197,7 @@ import UnumText
     try await otherNode.waitUntilReady()
     let port = try await waitFor("the server listens") { boundPort.withLockedValue { $0 } }
 
-    let fromMountedRoutes = try await responses(atPort: port)
+    let fromMountedRoutes = try await responses(of: otherNode, atPort: port)
     let fromServer = try await responsesOfServer(of: node)
 
     for (expected, actual) in zip(fromServer, fromMountedRoutes) { #expect(actual == expected) }

@@ -283,16 +283,27 @@ struct AlarmFormatterTests {
     #expect(raised == [Alarm(.seedIncompatible, detail, remedy: "Give all nodes the same key file")])
   }
 
-  @Test func `a node says until when it cannot force a write`() {
-    // The node's clock is before the day of the release.
-    expectAlarm(faults { $0.cannotForceReason = .beforeRelease }, .cannotForce, containing: "clock is set")
+  @Test(arguments: [
+    (HealthSnapshot.ClockFault.unset, "the clock of n3 is not set", "Set the clock"),
+    (
+      .behindCluster, "the clock of n3 is more than a second behind the cluster's clock",
+      "Check the clocks of all nodes"
+    ),
+    (
+      .aheadOfCluster, "the clock of n3 is more than a second ahead of the cluster's clock",
+      "Check the clocks of all nodes"
+    ),
+    (
+      .generationAhead, "the next generation is more than a second ahead of the clock of n3",
+      "Check the clocks of all nodes. If they are right and this lasts, follow \(Alarm.runbooks)"
+    ),
+  ])
+  func `each fault of the clock has its own text`(fault: HealthSnapshot.ClockFault, detail: String, remedy: String) {
+    let raised = faults { $0.clockFault = fault }
 
-    let ahead = faults {
-      $0.cannotForceReason = .stampAhead(milliseconds: 5_000)
-      // A forced generation is a time in milliseconds since 1970.
-      $0.latest = Stamp(generation: 2_000_000_000_123, value: 1)
-    }
-    expectAlarm(ahead, .cannotForce, containing: "until 2033-05-18T03:33:20")
+    #expect(raised.map(\.name) == ["clock_wrong"])
+    #expect(raised.first?.detail == detail)
+    #expect(raised.first?.remedy == remedy)
   }
 
   @Test func `a change of keys is finished when one key is required`() throws {

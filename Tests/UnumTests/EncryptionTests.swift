@@ -33,6 +33,12 @@ enum EncryptionFixtures {
 }
 
 extension [UInt8] {
+  init(hexadecimal text: Substring) throws {
+    let digits = [Character](text)
+    let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
+    self = try pairs.map { try #require(UInt8($0, radix: 16)) }
+  }
+
   var hexadecimal: String {
     map { byte in
       let digits = String(byte, radix: 16)
@@ -104,9 +110,10 @@ final class EncryptedNode {
 
   /// `Tests/System/security/test_encryption.py`, with another library, decrypts the same bytes.
   @Test func `the format has not changed`() throws {
-    let encrypted = try sender.send(salt: 0x0102_0304)
+    let plain = try receiver.receive([UInt8](hexadecimal: Self.golden[...])).get()
 
-    #expect(encrypted.hexadecimal == Self.golden)
+    #expect(try Wire.decode(plain, cluster: Hash.of("unum")).stamp == Stamp(generation: 3, value: 5))
+    #expect(try sender.send(plain, salt: 0x0102_0304).hexadecimal == Self.golden)
     #expect(try EncryptionFixtures.key(1).id.description == "7d2ae988d4ed1157")
   }
 

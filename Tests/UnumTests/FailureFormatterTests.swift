@@ -6,15 +6,32 @@ import Testing
 @testable import UnumCore
 
 struct FailureFormatterTests {
-  @Test(arguments: [(true, ["force"]), (false, [])])
-  func `a node advises forcing a write only if it can force one`(canForce: Bool, advisedOptions: [String]) {
+  /// The refusal of a write by a node that waits for a majority.
+  private func refusal(of write: Write, clock: HealthSnapshot.ClockFault? = nil, voters: [String] = []) -> StoreError {
     var health = HealthSnapshot(state: NodeState(), activeCount: 1, latest: .initial)
-    // A forced write takes its generation from the clock, so a clock before the release date prevents it.
-    health.cannotForceReason = canForce ? nil : .beforeRelease
-    let formatter = FailureFormatter(name: "n1", health: health, configuration: .test())
+    health.clockFault = clock
+    var configuration = NodeConfiguration.test()
+    configuration.voters = voters
+    let formatter = FailureFormatter(name: "n1", health: health, configuration: configuration)
+    return formatter.notReady(
+      .withoutMajority(met: 1, needed: 2), .notWritten, request: .write(write, by: .application))
+  }
 
-    let error = formatter.notReady(.withoutMajority(met: 1, needed: 2), .notWritten, write: Write(.set(1)))
+  @Test(arguments: [(HealthSnapshot.ClockFault?.none, ["force"]), (.behindCluster, ["force"]), (.unset, [])])
+  func `a node advises forcing a write only if its clock is set`(clock: HealthSnapshot.ClockFault?, advised: [String]) {
+    #expect(refusal(of: Write(.set(1)), clock: clock).explanation?.missingOptions == advised)
+  }
 
-    #expect(error.explanation?.missingOptions == advisedOptions)
+  @Test func `with voters nobody is advised to force a write`() {
+    #expect(refusal(of: Write(.set(1)), voters: ["a"]).explanation?.missingOptions == [])
+  }
+
+  @Test func `a node that refuses a forced write says that its clock is not set`() {
+    let error = refusal(of: Write(.set(1), isForced: true), clock: .unset)
+
+    #expect(error.code == .notReady)
+    #expect(
+      error.description
+        == "Not written: n1 has just started, and its clock is not set. Set that clock, or use another node.")
   }
 }

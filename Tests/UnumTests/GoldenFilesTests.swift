@@ -15,31 +15,30 @@ import Testing
   private static let folder = repositoryRoot + "/Tests/Golden"
   private let plain = Stamp(generation: 17, value: -2)
   private let timed = Stamp(generation: 17, value: -2, timer: .init(duration: .seconds(1800), then: -7))
-  private let lineage = Lineage(recent: 0x4142_4344_4546_4748, older: 0x5152_5354_5556_5758, tag: 0x595A)
 
-  /// Opens a copy of a data directory of 0.1.0, as a starting node does. That writes the newest record again, which
-  /// must come out as 0.1.0 wrote it, so that a node can be rolled back.
-  private func open(_ name: String, voters: [String]? = nil) async throws -> Disk {
+  /// Copies a data directory of 0.1.0, and returns the path of the copy.
+  private func copy(_ name: String) throws -> String {
     let copy = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)").path
     try FileManager.default.copyItem(atPath: "\(Self.folder)/0.1.0/\(name)", toPath: copy)
+    return copy
+  }
+
+  /// Opens a copy of a data directory of 0.1.0, as a starting node does. That writes the newest record again, which
+  /// must keep its meaning.
+  private func open(_ name: String, voters: [String]? = nil) async throws -> Disk {
+    let copy = try copy(name)
     defer { try? FileManager.default.removeItem(atPath: copy) }
     var settings = Settings()
     settings.voters = voters.map { VoterSet($0) }
+    let cluster = Hash.of(settings.clusterIdentity)
 
     let bytes = Array(try #require(FileManager.default.contents(atPath: copy + "/value")))
-    let written = try DiskFormat.reading(bytes, cluster: Hash.of(settings.clusterIdentity)).store.image
-    // The file has two copies of three slots, each one block long. The newest record is in the middle slot.
-    let newestSlot = 1
-    for copyOffset in DiskFormat.copyOffsets {
-      let start = copyOffset + newestSlot * DiskFormat.blockSize
-      let block = start..<start + DiskFormat.blockSize
-      #expect(written[block] == bytes[block])
-    }
+    let store = try DiskFormat.reading(bytes, cluster: cluster).store
+    #expect(try DiskFormat.reading(store.image, cluster: cluster).store.last == store.last)
 
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
     await disk.close(with: nil, within: .longerThanAnyTest, on: MultiThreadedEventLoopGroup.singleton.next())
     #expect(!disk.restored.wasTorn)
-    #expect(disk.restored.lineage == lineage)
     return disk
   }
 
@@ -74,6 +73,28 @@ import Testing
     #expect(disk.restored.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
   }
 
+  @Test(arguments: [(name: "plain", history: [10, 17]), (name: "timed", history: [17])] as [(String, [UInt64])])
+  func `a new write wins over a directory of the first release, and extends its history`(
+    name: String, history: [UInt64]
+  ) async throws {
+    let copy = try copy(name)
+    defer { try? FileManager.default.removeItem(atPath: copy) }
+    // The node must not call the made-up members of the directory.
+    if name == "plain" { try FileManager.default.removeItem(atPath: copy + "/members") }
+    let first = try await TestNode.start { $0.dataDirectory = copy }
+    #expect(first.node.current == (name == "timed" ? timed : plain))
+
+    let written = try await first.node.set(1).stamp
+    try await first.stop()
+
+    let second = try await TestNode.start { $0.dataDirectory = copy }
+    #expect(written.generation >= Stamp.earliestTime)
+    #expect(second.node.current == written)
+    #expect(second.node.timeLeft == nil)
+    #expect(second.node.history.map(\.stamp.generation) == history + [written.generation])
+    try await second.stop()
+  }
+
   @Test func `the encrypted datagrams of every release decrypt to its plain ones`() throws {
     for release in try FileManager.default.contentsOfDirectory(atPath: Self.folder) {
       let encrypted = try datagrams(in: "\(release)/encrypted.txt")
@@ -91,15 +112,15 @@ import Testing
     }
   }
 
-  @Test func `a notify is signed as in the first release`() throws {
-    let golden = "1TEXHRVei2enaE5gAldLr2XVyPf+pjmt2ZmmMU7CvE0="
+  @Test func `a notify is signed as in 0.2.0`() throws {
+    let golden = "SiCHfcePD/4bXsfTiw1RLluEZkEtbXqtqdCp6Vd4GLQ="
     let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
 
-    #expect(notifyKeys.isValidSignature(golden, for: timed, lineage, by: "n1"))
-    #expect(notifyKeys.signature(of: timed, lineage, by: "n1") == golden)
+    #expect(notifyKeys.isValidSignature(golden, for: timed, by: "n1"))
+    #expect(notifyKeys.signature(of: timed, by: "n1") == golden)
   }
 
-  @Test func `the encrypted notifies of the first release decrypt, and encode to the same plaintext today`() throws {
+  @Test func `the encrypted notifies of the first release decrypt, and differ from ours only in unused bytes`() throws {
     let golden = try datagrams(in: "0.1.0/notifies.txt")
     let ring = try EncryptionFixtures.ring(1)
     for (name, stamp) in [("untimed", plain), ("timed", timed)] {
@@ -107,9 +128,10 @@ import Testing
       let notify = try #require(NotifyKeys(ring, cluster: "unum").decrypt(body))
 
       #expect(notify.stamp == stamp)
-      #expect(notify.lineage == lineage)
       #expect(notify.notifier == "n1")
-      #expect(NotifyBody.decrypt(body, with: ring.first, cluster: Hash.of("unum")) == NotifyBody.encode(notify))
+      var plaintext = try #require(NotifyBody.decrypt(body, with: ring.first, cluster: Hash.of("unum")))
+      for unused in [16..<32, 48..<50].joined() { plaintext[unused] = 0 }
+      #expect(plaintext == NotifyBody.encode(notify))
     }
   }
 
@@ -119,14 +141,8 @@ import Testing
     let entries = try text.split(separator: "\n").map { line in
       let words = line.split(separator: " ")
       let name = String(words[0])
-      return (name, try bytes(fromHexadecimal: words[1]))
+      return (name, try [UInt8](hexadecimal: words[1]))
     }
     return Dictionary(uniqueKeysWithValues: entries)
-  }
-
-  private func bytes(fromHexadecimal text: Substring) throws -> [UInt8] {
-    let digits = Array(text)
-    let pairs = stride(from: 0, to: digits.count, by: 2).map { String(digits[$0..<$0 + 2]) }
-    return try pairs.map { try #require(UInt8($0, radix: 16)) }
   }
 }

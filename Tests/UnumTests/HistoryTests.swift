@@ -39,11 +39,19 @@ extension History {
 
   fileprivate mutating func record(_ report: Report) { _ = add(report, via: nil, at: 0) }
 
-  /// Reports that the outcome of our latest write below this stamp is unknown.
-  fileprivate mutating func markLatestWriteUnknown(below stamp: Stamp) { record(.writesUnknown(1, since: stamp)) }
+  /// Reports that a stamp of unknown age has replaced this write.
+  fileprivate mutating func markUnknown(_ text: String) {
+    let write = Stamp(text: text)!
+    record(.writeUnknown(write, by: Stamp(generation: write.generation + 1, value: 9)))
+  }
 
   /// The entries, as the node "a" lists them.
   fileprivate var list: [HistoryEntry] { entries(of: "a") }
+}
+
+extension String {
+  /// The cells of each row of a table.
+  fileprivate var cells: [[String]] { split(separator: "\n").map { $0.split(separator: /\s{2,}/).map(String.init) } }
 }
 
 extension [HistoryEntry] {
@@ -63,16 +71,19 @@ struct HistoryTests {
 
     history.notify(stamp.text, ip: "10.0.0.1")
 
-    #expect(HistoryEntry.table(history.list).contains(" sent by 10.0.0.1 "))
+    #expect(HistoryEntry.table(history.list, hasVoters: false).contains(" sent by 10.0.0.1 "))
     #expect(history.origin(of: stamp) == "sent to /notify")
   }
 
-  @Test(arguments: [(HistoryEntry.WriteStatus.overwritten, true), (.unknown, true), (.replaced, false)])
-  func `the table shows only outcomes in which a write may be lost`(outcome: HistoryEntry.WriteStatus, isShown: Bool) {
-    var entry = HistoryEntry(.initial, from: .application, isForced: false, at: 0, on: "a", repeated: nil)
-    entry.outcome = outcome
+  @Test func `the table shows which writes are overwritten or unknown`() {
+    var history = History()
+    for write in ["1.0", "3.1", "5.0"] { history.write(write) }
+    history.record(.writeOverwritten(Stamp(generation: 1, value: 0), by: Stamp(generation: 2, value: 1)))
+    history.markUnknown("3.1")
 
-    #expect(HistoryEntry.table([entry]).contains(outcome.rawValue) == isShown)
+    let outcomes = HistoryEntry.table(history.list, hasVoters: false).cells.map(\.last)
+
+    #expect(outcomes == ["OUTCOME", "overwritten by 1, generation 2", "unknown", "-"])
   }
 
   @Test func `an entry's times are dates, and are encoded as ISO 8601 text`() throws {
@@ -100,14 +111,15 @@ struct HistoryTests {
 
     #expect(history.list.summaries == ["1.5 alice +0", "2.5 job +599", "3.5 notifier +599", "4.5 cron +599"])
     // The last write has generation 1801, so its time is 1801 s.
-    #expect(HistoryEntry.table(history.list).contains("repeated 599 times until 1970-01-01T00:30:01.000Z"))
+    #expect(
+      HistoryEntry.table(history.list, hasVoters: false).contains("repeated 599 times until 1970-01-01T00:30:01.000Z"))
   }
 
   @Test(arguments: [false, true])
-  func `repetitions from more than four addresses are folded by their token`(isForced: Bool) {
-    var history = History()
+  func `repetitions from more than four addresses are folded by their token`(hasVoters: Bool) {
+    var history = History(hasVoters: hasVoters)
     // Each write comes from a new host, and skips six generations.
-    for turn in 1...600 { history.write("\(turn * 7).5", host: turn, isForced: isForced) }
+    for turn in 1...600 { history.write("\(turn * 7).5", host: turn) }
 
     #expect(history.list.map(\.from) == ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", nil])
     // The fifth write, of generation 5 * 7, begins the entry that the other 595 share.
@@ -120,11 +132,18 @@ struct HistoryTests {
     ["1.5", "3.5", "2.6", "4.6"],  // Each value skips a generation, which holds the other value.
     ["1.5", "2.5.1000.0", "4.5"],  // Skips generation 3, in which the timer may have ended.
   ])
-  func `a write that may have changed the value is not folded`(writes: [String]) {
-    var history = History()
+  func `with voters, a write that may have changed the value is not folded`(writes: [String]) {
+    var history = History(hasVoters: true)
     for write in writes { history.write(write) }
 
     #expect(history.list.map(\.stamp.text) == writes.sorted())
+  }
+
+  @Test func `without voters, a gap between generations does not keep a repetition from being folded`() {
+    var history = History()
+    for write in ["100.1", "200.1", "300.0", "400.1"] { history.write(write) }
+
+    #expect(history.list.summaries == ["100.1 job +1", "300.0 job +0", "400.1 job +0"])
   }
 
   @Test func `only a timed repetition is kept out of the log`() {
@@ -181,9 +200,9 @@ struct HistoryTests {
   @Test func `a repetition that wins over another side's write names its writer`() {
     var ours = History()
     var theirs = History()
-    for write in ["100.1", "300.1"] { ours.write(write, as: "alice", isForced: true) }
+    for write in ["100.1", "300.1"] { ours.write(write, as: "alice") }
     theirs.receive("100.1")
-    theirs.write("200.0", as: "bob", isForced: true)
+    theirs.write("200.0", as: "bob")
     theirs.receive("300.1")
 
     let merged = HistoryEntry.merged(ours.list + theirs.list)
@@ -197,8 +216,8 @@ struct HistoryTests {
   ) {
     var ours = History()
     var theirs = History()
-    for write in ["100.1", "300.1", "400.1"] { ours.write(write, as: "alice", isForced: true) }
-    theirs.write("200.0", as: "bob", isForced: true)
+    for write in ["100.1", "300.1", "400.1"] { ours.write(write, as: "alice") }
+    theirs.write("200.0", as: "bob")
     for stamp in ["300.1", "400.1"] { theirs.receive(stamp, from: "b") }
 
     let merged = HistoryEntry.merged(ours.entries(of: writerNode) + theirs.entries(of: "c"))
@@ -242,45 +261,55 @@ struct HistoryTests {
     #expect(merged.map(\.via) == ["10.0.0.9"])
   }
 
-  @Test func `many lost repetitions do not change the outcomes of older or restored writes`() {
+  @Test func `a loss marks neither a restored write nor a stamp from another node`() {
     var earlier = History()
     earlier.write("1.1")
     var history = History(restoring: earlier.list)
-    history.write("2.2")
-    history.record(.writeOverwritten(Stamp(generation: 2, value: 2), by: Stamp(generation: 2, value: 3)))
+    history.receive("2.0")
+    history.write("3.1")
 
-    // Each of these loops reports more losses than the 500 that a history keeps.
-    for generation: UInt64 in 3..<600 {
-      history.write("\(generation).5")
-      history.markLatestWriteUnknown(below: Stamp(generation: generation + 1, value: 5))
-    }
-    for generation: UInt64 in 600...1200 {
-      history.write("\(generation).5")
-      history.record(.writesReplaced(through: Stamp(generation: generation + 1, value: 5)))
-    }
+    for write in ["1.1", "2.0", "3.1"] { history.markUnknown(write) }
 
-    // The entries are 1.1, 2.2, and all writes of the value 5.
-    #expect(history.list.map(\.outcome) == [nil, .overwritten, .unknown])
+    #expect(history.list.map(\.outcome) == [nil, nil, .unknown])
+  }
+
+  @Test func `a loss that is recorded before its write still marks it`() {
+    var history = History()
+    history.markUnknown("1.1")
+    history.write("1.1")
+
+    #expect(history.list.map(\.outcome) == [.unknown])
+  }
+
+  @Test func `the loss of the last repetition marks its entry`() {
+    var history = History()
+    for write in ["1.1", "2.1"] { history.write(write) }
+    let winner = Stamp(generation: 3, value: 0)
+
+    history.record(.writeOverwritten(Stamp(generation: 2, value: 1), by: winner))
+
+    #expect(history.list.summaries == ["1.1 job +1"])
+    #expect(history.list.map(\.overwrittenBy) == [winner])
   }
 
   @Test func `an unknown outcome marks only the writes that it was reported for`() {
     var history = History()
     history.write("2.0")
-    // The first report marks 2.0, and the second marks 53.0.
-    history.markLatestWriteUnknown(below: Stamp(generation: 50, value: 1))
+    history.receive("3.9")
+    history.markUnknown("2.0")
     for write in ["51.0", "52.1", "53.0"] { history.write(write) }
-    history.markLatestWriteUnknown(below: Stamp(generation: 90, value: 1))
+    history.markUnknown("53.0")
 
-    #expect(history.list.map(\.outcome) == [.unknown, nil, nil, .unknown])
+    #expect(history.list.map(\.outcome) == [.unknown, nil, nil, nil, .unknown])
   }
 
-  @Test func `concurrent writes are unknown until a node reports which one lost`() {
+  @Test func `merging marks no write of an equal generation until a node reports that it has lost`() {
     var ours = History()
     var theirs = History()
     for write in ["1.20", "2.21"] { ours.write(write) }
     theirs.write("1.99")
     // The merged order is 1.20, 1.99, 2.21.
-    #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [.unknown, .unknown, nil])
+    #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [nil, nil, nil])
 
     theirs.record(.writeOverwritten(Stamp(generation: 1, value: 99), by: Stamp(generation: 2, value: 21)))
     #expect(HistoryEntry.merged(ours.list + theirs.list).map(\.outcome) == [nil, .overwritten, nil])
@@ -325,9 +354,65 @@ struct HistoryTests {
     history.record(.writeOverwritten(Stamp(generation: 4, value: .min), by: Stamp(generation: 4, value: 2)))
 
     #expect(history.list.map(\.changedBit) == writes.map(\.changedBit))
-    let table = HistoryEntry.table(history.list)
+    let table = HistoryEntry.table(history.list, hasVoters: false)
     for words in ["1099511627776 (bit 40 on)", " 0 (bit 40 off)", "(bit 63 on)"] { #expect(table.contains(words)) }
     #expect(!table.contains("(bit 0 on)"), "the table names a bit only for values of over three digits")
+  }
+}
+
+/// The times in the table. The node gets every stamp in 1970, so a time in 2027 can only come from a generation.
+struct HistoryTableTests {
+  /// 2027-01-05T12:00:00.123456Z.
+  private let noon: UInt64 = 1_799_150_400_123_456
+  private let second: UInt64 = 1_000_000
+
+  private func rows(_ history: History, hasVoters: Bool = false) -> [[String]] {
+    HistoryEntry.table(history.list, hasVoters: hasVoters).cells
+  }
+
+  @Test func `without voters, the table has the time of each write, and no generation`() {
+    var history = History()
+    history.receive("7.0")
+    history.receive("\(noon).1")
+
+    let expected = [
+      ["TIME", "VALUE", "NODE", "ORIGIN", "OUTCOME"],
+      ["1970-01-01T00:00:00.000Z", "0", "a", "brought by b", "-"],
+      ["2027-01-05T12:00:00.123Z", "1", "a", "brought by b", "-"],
+    ]
+    #expect(rows(history) == expected)
+  }
+
+  @Test func `with voters, a generation is a count, even if it is as large as a time`() {
+    var history = History(hasVoters: true)
+    history.receive("\(noon).1")
+
+    let expected = [
+      ["TIME", "GENERATION", "VALUE", "NODE", "ORIGIN", "OUTCOME"],
+      ["1970-01-01T00:00:00.000Z", "\(noon)", "1", "a", "brought by b", "-"],
+    ]
+    #expect(rows(history, hasVoters: true) == expected)
+  }
+
+  @Test func `the last repetition and the winner of a lost write have the times of their writes`() {
+    var history = History()
+    let writes = [noon, noon + second].map { Stamp(generation: $0, value: 1) }
+    for write in writes { history.add(write, from: .application, at: 0) }
+
+    history.record(.writeOverwritten(writes[1], by: Stamp(generation: noon + 2 * second, value: 0)))
+
+    let outcome = "repeated once until 2027-01-05T12:00:01.123Z, overwritten by 0, written 2027-01-05T12:00:02.123Z"
+    #expect(rows(history).last?.last == outcome)
+  }
+
+  @Test func `the end of a timer has the time at which it came`() {
+    var history = History()
+    let timed = Stamp(generation: noon, value: 1, timer: .init(duration: .seconds(60), then: 0))
+    history.add(timed, from: .application, at: 0)
+
+    _ = history.add(.timerEnded(timed), via: nil, at: noon + 60 * second)
+
+    #expect(rows(history).map(\.first) == ["TIME", "2027-01-05T12:00:00.123Z", "2027-01-05T12:01:00.123Z"])
   }
 }
 
@@ -352,6 +437,20 @@ struct HistoryTests {
       let entries = HistoryFile(on: disk, node: "b").restored
       #expect(entries.summaries == ["10.1.1800000.-7 alice +3", "17.-2 notifier +0"])
       #expect(text.contains(JSON.text(entries)))
+    }
+  }
+
+  @Test func `a write that the first release has marked as replaced is read without that mark`() async throws {
+    try await withDisk { disk in
+      let text = try String(contentsOf: path, encoding: .utf8)
+      let replaced = text.replacing(/"outcome":"overwritten","overwritten_by":\{.*?\}/, with: #""outcome":"replaced""#)
+      try #require(replaced != text)
+      try replaced.write(to: path, atomically: false, encoding: .utf8)
+
+      let entries = HistoryFile(on: disk, node: "a").restored
+
+      #expect(entries.summaries == ["10.1.1800000.-7 alice +3", "17.-2 notifier +0"])
+      #expect(entries.map(\.outcome) == [nil, nil])
     }
   }
 
@@ -390,7 +489,7 @@ struct HistoryTests {
         // A renewal skips one generation, which is reserved for the end of the timer.
         if secondsWithRenewals.contains(second) { history.write("\(2 * step).1.10000.0") }
         // This report counts as a change.
-        if second == 300 { history.record(.writesReplaced(through: .initial)) }
+        if second == 300 { history.record(.writeUnknown(.initial, by: .initial)) }
         file.saveIfDue(history, at: start + .seconds(second))
         file.wait()
         if FileManager.default.fileExists(atPath: path.path) {
@@ -418,7 +517,7 @@ struct HistoryTests {
           damaged[index] = byte
           try damaged.write(to: path)
           let entries = History(restoring: HistoryFile(on: disk, node: "a").restored).list
-          let lines = HistoryEntry.table(HistoryEntry.merged(entries)).split(separator: "\n")
+          let lines = HistoryEntry.table(HistoryEntry.merged(entries), hasVoters: false).split(separator: "\n")
           #expect(lines.allSatisfy { UntrustedText.isVisible(String($0)) })
         }
       }

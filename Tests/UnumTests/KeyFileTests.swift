@@ -83,7 +83,6 @@ import UnumText
 
 @Suite(.ownThreads) struct NotifyKeysTests {
   private static let stamp = Stamp(generation: 7, value: -5)
-  private static let lineage = Lineage(recent: 1, older: 2, tag: 3)
 
   @Test(arguments: [(EncryptionMode.accept, false), (.prefer, true), (.require, true)])
   func `notifies are encrypted in the same modes as datagrams`(mode: EncryptionMode, encrypts: Bool) throws {
@@ -92,12 +91,11 @@ import UnumText
 
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
     let ours = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
-    let signature = ours.signature(of: Self.stamp, Self.lineage, by: "n1")
+    let signature = ours.signature(of: Self.stamp, by: "n1")
     func isValid(
-      _ signature: String, keys: NotifyKeys = ours, stamp: Stamp = Self.stamp, lineage: Lineage = Self.lineage,
-      notifier: String = "n1"
+      _ signature: String, keys: NotifyKeys = ours, stamp: Stamp = Self.stamp, notifier: String = "n1"
     ) -> Bool {
-      keys.isValidSignature(signature, for: stamp, lineage, by: notifier)
+      keys.isValidSignature(signature, for: stamp, by: notifier)
     }
     let rotated = NotifyKeys(try EncryptionFixtures.ring(2, 1), cluster: "unum")
     let otherCluster = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "other")
@@ -109,8 +107,6 @@ import UnumText
     #expect(!isValid(signature, keys: otherKey))
     #expect(!isValid(signature, stamp: Stamp(generation: 8, value: -5)))
     #expect(!isValid(signature, stamp: Stamp(generation: 7, value: 5)))
-    #expect(!isValid(signature, lineage: .unknown))
-    #expect(!isValid(signature, lineage: Lineage(recent: 1, older: 2, tag: 4)))
     #expect(!isValid(signature, notifier: "n2"))
     #expect(!isValid(signature, notifier: ""))
     for damaged in ["", "x", String(signature.dropLast()), signature + "=", flippingOneBit(of: signature)] {

@@ -21,15 +21,19 @@ import UnumCore
         .writeOverwritten(Stamp(generation: 2, value: 3), by: Stamp(generation: 2, value: 9)),
         LogLine(
           .event(.warning),
-          "Overwritten write: 3 of generation 2, accepted here, lost to the concurrent write 9 of generation 2"
+          "Overwritten write: 3 of generation 2, accepted here, lost to the earlier write 9 of generation 2"
         )
       ),
       (
-        .writesUnknown(12, since: Stamp(generation: 50, value: 9)),
+        .writeUnknown(Stamp(generation: 2, value: 0), by: Stamp(generation: 50, value: 1)),
         LogLine(
           .event(.warning),
-          "Unknown writes: 12 accepted here may be lost: nobody can tell whether 9 of generation 50 was written on top "
-            + "of them")
+          "Unknown write: 0 of generation 2, accepted here, gave way to 1 of generation 50, and no member knows which "
+            + "of them was written first")
+      ),
+      (
+        .notifyIgnored(Stamp(generation: 7, value: 5)),
+        LogLine(.notice, "Ignored the notify of 5 of generation 7: a write's generation is its time. Write with /set")
       ),
       (
         .stampGivenUp(Stamp(generation: 1_890_000_000_000_000, value: 3), for: Stamp(generation: 2, value: 9)),
@@ -115,6 +119,15 @@ import UnumCore
     let report = Report.memberForgotten(name: "a\nb", Self.two)
     let fields: Logger.Metadata = ["event": "member_forgotten", "member": #"a\u{A}b"#, "address": "10.0.0.2:7946"]
     #expect(formatter.lines(for: report)[0].metadata == fields)
+  }
+
+  @Test(arguments: [
+    (Report.writeOverwritten(.initial, by: .initial), "write_overwritten"),
+    (.writeUnknown(.initial, by: .initial), "writes_unknown"),
+    (.notifyIgnored(.initial), "notify_ignored"),
+  ])
+  func `each loss has the event that alerts look for`(report: Report, event: String) {
+    #expect(formatter.lines(for: report)[0].metadata["event"]?.description == event)
   }
 
   @Test func `a summary lists members and state as the Go tutorial does`() {

@@ -121,9 +121,9 @@ import UnumCore
     // A node without seeds is unready for this long, and a write waits for it.
     let one = try await TestNode.start(log: log) { $0.tuning.firstStampTimeout = wait }
 
-    try await one.node.set(5)
+    let stamp = try await one.node.set(5).stamp
 
-    #expect(log.all.filter { $0.contains("NewVal") } == ["info NewVal: 5 Gen: 1 Notifier: self"])
+    #expect(log.all.filter { $0.contains("NewVal") } == ["info NewVal: 5 Gen: \(stamp.generation) Notifier: self"])
     try await one.stop()
   }
 }

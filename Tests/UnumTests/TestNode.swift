@@ -131,7 +131,7 @@ extension UnumNode {
   /// Does what `/notify` does.
   func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
     _ = try await withCheckedThrowingContinuation { continuation in
-      merge(stamp, Lineage.unknown, from: notifier, via: nil) { continuation.resume(with: $0) }
+      merge(stamp, from: notifier, via: nil) { continuation.resume(with: $0) }
     }
   }
 }

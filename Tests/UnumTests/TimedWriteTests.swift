@@ -23,18 +23,16 @@ import UnumCore
     }
     if !voters.isEmpty { try await one.node.waitForQuorum() }
 
-    try await one.node.set(1, for: .seconds(1))
+    let generation = try await one.node.set(1, for: .seconds(1)).stamp.generation
 
     // Without `then`, the timer brings back the previous value: the initial 42.
-    let timed = "1.1.1000.42"  // generation.value.milliseconds.then
+    let timed = "\(generation).1.1000.42"  // generation.value.milliseconds.then
     try await eventually("the timer ends") {
-      log.contains("NewVal: 42 Gen: 2 Notifier: timer (the end of the timed write \(timed))")
+      log.contains("NewVal: 42 Gen: \(generation + 1) Notifier: timer (the end of the timed write \(timed))")
     }
     #expect(log.contains("(for 1s, then 42)"))
-    let timedSets = one.node.metrics.first { $0.name == "unum_timed_sets_total" }
-    #expect(timedSets?.samples.first?.text == "1")
     #expect(one.node.history.suffix(2).map(\.origin) == [.application, .timer])
-    #expect(one.node.current == Stamp(generation: 2, value: 42))
+    #expect(one.node.current == Stamp(generation: generation + 1, value: 42))
     #expect(one.node.timeLeft == nil)
     try await one.stop()
   }
@@ -57,8 +55,7 @@ import UnumCore
     let settings = try AgentConfiguration(.test()).settings
     let disk = try Disk(directory, cluster: settings.clusterIdentity)
     // Closing stores the stamp and its time left, as when a node stops.
-    await disk.close(
-      with: StampWithLineage(stamp), timeLeft: .seconds(3600), within: .longerThanAnyTest, on: Loopback.group.next())
+    await disk.close(with: stamp, timeLeft: .seconds(3600), within: .longerThanAnyTest, on: Loopback.group.next())
     let log = Log()
     let one = try await TestNode.start(log: log) { $0.dataDirectory = directory }
 
@@ -82,7 +79,7 @@ import UnumCore
     ]
     let stamps = timers.map { Stamp(generation: 1, value: 5, timer: $0) }
 
-    let signatures = stamps.map { notifyKeys.signature(of: $0, Lineage.unknown, by: "n1") }
+    let signatures = stamps.map { notifyKeys.signature(of: $0, by: "n1") }
 
     #expect(Set(signatures).count == timers.count)
   }

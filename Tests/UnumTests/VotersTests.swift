@@ -108,10 +108,12 @@ import UnumCore
     try await stop(d, a)
   }
 
-  @Test func `without voters, nothing is added, compared or read linearizably`() async throws {
+  @Test func `without voters, nothing is added, compared or read linearizably, and no single bit is set`() async throws
+  {
     let one = try await TestNode.start()
 
     await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
+    await #expect(throws: StoreError.noVoters) { try await one.node.setBit(0, to: true) }
     await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
     await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
     #expect(one.node.current == .initial)
@@ -265,7 +267,7 @@ import UnumCore
       (["b\n"], 0, "voters: has control"),
       (["a"], 0, "dataDirectory: a is a voter"),
       ([], 7, "voters: only a cluster with voters can begin at generation 7"),
-      (["b"], 1_000_000_000_000_001, "initialGeneration: generation 1000000000000001 is too high"),
+      (["b"], 2_500_000_000_000_001, "initialGeneration: generation 2500000000000001 is too high"),
     ] as [([String], UInt64, String)])
   func `invalid voter settings are refused with the reason`(voters: [String], generation: UInt64, reason: String) {
     var configuration = UnumNode.Configuration(name: "a")
