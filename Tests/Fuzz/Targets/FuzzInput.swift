@@ -96,14 +96,19 @@ struct FuzzInput {
     return Stamp(generation: any.generation & ~Wire.timedBit, value: any.value, timer: any.timer)
   }
 
-  /// Unknown, or anything.
-  mutating func lineage() -> Lineage {
-    guard flag() else { return .unknown }
-    var lineage = Lineage(recent: integer(), older: integer())
-    // The oldest hash matters least, so its bytes serve as the tag too.
-    lineage.tag = UInt16(lineage.older >> 48)
-    return lineage
+  /// A stamp's age and its sender's wall clock. They are unknown and unset, plausible, or anything.
+  mutating func times(near clock: UInt64) -> (age: StampAge, clock: UInt64) {
+    let bits = byte()
+    guard bits.isSet(0) else { return (.unknown, 0) }
+    let (anyAge, anyClock): (UInt64, UInt64) = (integer(), integer())
+    // The decoder caps a greater age, so that one would not survive a round trip.
+    let age = bits.isSet(2) ? anyAge % Stamp.maximumGeneration : anyAge % Self.plausibleSpan
+    let reading = bits.isSet(3) ? anyClock : clock &+ anyClock % Self.plausibleSpan &- Self.plausibleSpan / 2
+    return (StampAge(duration: .microseconds(age), isKnown: bits.isSet(1)), reading)
   }
+
+  /// Four seconds in microseconds, so that ages and clocks fall on both sides of the limits of one and two seconds.
+  private static let plausibleSpan: UInt64 = 4_000_000
 
   mutating func name() -> String {
     // The bound is above the limit of 64 bytes, so names of exactly that length are common.
@@ -139,7 +144,7 @@ struct FuzzInput {
       body: body(near: clock))
     let isImpostor = bits.isSet(4)
     message.sender.cookie = isImpostor ? integer() : FuzzInput.cookie
-    message.lineage = lineage()
+    (message.age, message.clock) = times(near: clock)
     message.timeLeft = message.stamp.timer?.duration
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
@@ -214,8 +219,9 @@ extension Wire {
 
   /// A datagram of our cluster around these bytes. Its header and checksum are correct, or the fuzzer would never get
   /// past them.
-  static func framed(_ body: some Collection<UInt8>) -> [UInt8] {
-    let flags: UInt8 = 0
+  /// - Parameter hasTimes: false for a datagram of 0.1.0, which has no age and no clock.
+  static func framed(_ body: some Collection<UInt8>, hasTimes: Bool = true) -> [UInt8] {
+    let flags = hasTimes ? timesFlag : 0
     var bytes = [version, flags] + bigEndianBytes(of: FuzzInput.cluster)
     bytes += body
     return bytes + bigEndianBytes(of: Checksum.crc32c(bytes[...]))

@@ -52,10 +52,10 @@ struct NodeRules {
     }
     for effect in effects { try check(effect, node) }
     try expect(node.stamp == published, "\(node.stamp) is held and \(published) was published")
-    // Even with forged lineages, a write is counted at most once as overwritten or unknown.
-    let writes = node.replica.register.ownWrites
+    // Even with forged ages, a write is counted at most once as overwritten or unknown.
+    let writes = node.replica.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
-    if case .notified(_, _, _, let request) = event {
+    if case .notified(_, _, let request) = event {
       try expect(!pendingClientRequests.contains(request), "a notify did not complete at once")
     }
     try checkResponsesToUnverifiedPeers(event, before, effects)
@@ -71,8 +71,7 @@ struct NodeRules {
 
   private mutating func trackRequest(in event: Event) {
     switch event {
-    case .writeRequested(_, let request, _), .operationRequested(_, let request, _), .notified(_, _, _, let request),
-      .copiesWanted(_, _, _, let request, _):
+    case .writeRequested(_, let request), .readRequested(let request, _), .notified(_, _, let request):
       pendingClientRequests.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded, .dialCompleted,
@@ -92,11 +91,14 @@ struct NodeRules {
       try expect(published.generation > ceiling, "\(published) was retracted, although it is within the ceiling")
       try expect(stamp.generation <= ceiling, "a retraction to \(stamp), which is above the ceiling")
       published = stamp
+    case .accepted(let request, let stamp):
+      try expect(pendingClientRequests.contains(request), "a write for \(request) that nobody waits for")
+      try expect(stamp <= published, "\(stamp) accepted and not published")
     case .complete(let request, let result):
       try expect(pendingClientRequests.contains(request), "a result for \(request) that nobody waits for")
       pendingClientRequests.remove(request)
       // A notify of generation 0 succeeds without being published, like any outdated notify.
-      guard case .done(let stamp, _) = result, stamp.generation > 0 else { break }
+      guard case .done(let stamp) = result, stamp.generation > 0 else { break }
       try expect(stamp <= published, "\(stamp) accepted and not published")
     case .report(.ready):
       try expect(!isReady, "ready twice")
@@ -104,7 +106,7 @@ struct NodeRules {
     case .left:
       try expect(isAskedToLeave, "left without being asked")
       isAskedToLeave = false
-    case .notify(let target, _, _):
+    case .notify(let target, _):
       try expect(target.member.isValidDestination, "a notify to \(target.member)")
       try expect(target.http.hasSameIP(as: target.member), "a notify for \(target.member) goes to \(target.http)")
     case .dial(let address, let http):
@@ -193,8 +195,8 @@ extension Event {
     case .received(let bytes, _): bytes.count / Self.recordSizeFloor
     case .resolved(_, let addresses, _): addresses.count
     case .timePassed, .datagramDropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded, .dialCompleted,
-      .drainRequested, .leaveRequested, .copiesWanted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored,
-      .storeFailed, .moved, .operationRequested:
+      .drainRequested, .leaveRequested, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored,
+      .storeFailed, .moved, .readRequested:
       0
     }
   }

@@ -111,10 +111,13 @@ struct NodeHistory {
     case 9, 10, 11: return response()
     case 12:
       requestCount += 1
-      return .setRequested(input.integer(), RequestID(requestCount))
+      return .writeRequested(write(input.integer()), RequestID(requestCount))
     case 13:
       requestCount += 1
-      return .notified(input.stamp(near: wall), input.lineage(), by: input.name(), RequestID(requestCount))
+      let stamp = input.stamp(near: wall)
+      // A notify has no age and no clock, but the inputs of the corpus have bytes for them.
+      _ = input.times(near: wall)
+      return .notified(stamp, by: input.name(), RequestID(requestCount))
     case 14:
       let addresses = (0..<input.below(20)).map { _ in input.address() }
       // The node has at most three seeds, so the indices -1 and 3 are always out of range.
@@ -122,6 +125,17 @@ struct NodeHistory {
       return .resolved(seed: seedIndex, addresses, failure: addresses.isEmpty ? "no" : nil)
     default: return unusualEvent()
     }
+  }
+
+  /// A write of this value. Its options are derived from the value, so that they consume no input.
+  private func write(_ value: Int64) -> Write {
+    let bits = UInt8(truncatingIfNeeded: value)
+    let changes: [Write.Change] = [
+      .set(value), .setTimed(value, for: .seconds(1), then: 0), .setTimed(value, for: .seconds(1), then: nil),
+      .setBit(0, to: true),
+    ]
+    let goals: [CopyGoal?] = [nil, .count(2), .majority, .all]
+    return Write(changes[Int(bits.field(0...1))], waitFor: goals[Int(bits.field(2...3))], isForced: bits.isSet(4))
   }
 
   private mutating func unusualEvent() -> Event {

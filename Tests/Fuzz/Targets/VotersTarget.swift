@@ -105,8 +105,10 @@ private struct VoterHistory {
 
   private mutating func request(_ operation: ConsensusOperation, moreFollow: Bool = false) throws(BrokenRule) {
     requestCount += 1
-    pendingRequests.insert(RequestID(requestCount))
-    try handle(.operationRequested(operation, RequestID(requestCount)), moreFollow: moreFollow)
+    let request = RequestID(requestCount)
+    pendingRequests.insert(request)
+    let write = operation.change.map { Write($0, ifCurrent: operation.condition) }
+    try handle(write.map { .writeRequested($0, request) } ?? .readRequested(request), moreFollow: moreFollow)
   }
 
   private mutating func unusualStep() throws(BrokenRule) {

@@ -4,10 +4,10 @@
 
 /// The fuzz targets `decoder` and `roundtrip`.
 enum WireTarget {
-  /// Decodes any bytes, once as they are and once with a correct header and checksum. The decoder must either throw,
+  /// Decodes any bytes, as they are and with each correct header and its checksum. The decoder must either throw,
   /// or return a message that is within every limit.
   static func runDecoder(_ bytes: [UInt8]) throws(BrokenRule) {
-    for datagram in [bytes, Wire.framed(bytes)] {
+    for datagram in [bytes, Wire.framed(bytes), Wire.framed(bytes, hasTimes: false)] {
       guard let message = try? Wire.decode(datagram, cluster: FuzzInput.cluster) else { continue }
       try checkLimits(message, size: datagram.count)
     }
@@ -18,6 +18,8 @@ enum WireTarget {
     try checkIncarnation(message.sender.incarnation)
     try checkAddress(message.sender.address)
     try expect(message.stamp.generation <= Stamp.maximumGeneration, "generation \(message.stamp.generation)")
+    let ages = Duration.zero ... .microseconds(Stamp.maximumGeneration)
+    try expect(ages.contains(message.age.duration), "an age of \(message.age.duration)")
     let minimumSize = message.rumours.count * Wire.smallestRecordSize
     try expect(minimumSize <= size, "\(message.rumours.count) records in \(size) bytes")
     if message.paddedSize != 0 {
@@ -87,7 +89,7 @@ enum WireTarget {
   }
 
   static func runRoundTrip(_ bytes: [UInt8]) throws(BrokenRule) {
-    try decodeThenEncode(Wire.framed(bytes))
+    for hasTimes in [true, false] { try decodeThenEncode(Wire.framed(bytes, hasTimes: hasTimes)) }
     var input = FuzzInput(bytes)
     let message = input.message(from: input.address(), nonce: nil, near: FuzzInput.wall)
     try encodeThenDecode(message)
