@@ -4,7 +4,7 @@
 // The node's own tickers are set to an hour, so that the counts do not include probes that happen to fall between two
 // operations. Each operation's effects are checked, because a node that did nothing would look cheapest.
 //
-// A stamp is a value with its generation. Its lineage names the last few writes before it.
+// A stamp is a value with its generation.
 
 import UnumCore
 
@@ -101,11 +101,8 @@ struct CoreOperations {
 
   /// Greater stamps, each pushed to four members in three rounds.
   static func stamps(_ count: Int, members: Int) {
-    // Each is written on top of the one before, as nearly always.
-    var lineage = Lineage.unknown
     let core = repeatOperation(count, members: members) { core, number in
-      lineage = lineage.child(of: core.node.stamp, tag: 1)
-      core.receive(.gossip, stamp: Stamp(generation: UInt64(number), value: 7), lineage)
+      core.receive(.gossip, stamp: Stamp(generation: UInt64(number), value: 7))
     }
     guard core.node.stamp.generation == count else { fatalError("the node holds \(core.node.stamp)") }
   }
@@ -176,10 +173,10 @@ struct CoreOperations {
 
   /// Gives the node a datagram from the first member. By default it carries the node's own stamp.
   private mutating func receive(
-    _ body: Message.Body, nonce: UInt64 = 0, stamp: Stamp? = nil, _ lineage: Lineage = .unknown, rumours: [Record] = []
+    _ body: Message.Body, nonce: UInt64 = 0, stamp: Stamp? = nil, rumours: [Record] = []
   ) {
     let bytes = Self.datagram(
-      from: members[0], body, nonce: nonce, stamp: stamp ?? node.stamp, lineage, rumours: rumours)
+      from: members[0], body, nonce: nonce, stamp: stamp ?? node.stamp, rumours: rumours)
     handle(.received(bytes, from: members[0]))
   }
 
@@ -189,13 +186,13 @@ struct CoreOperations {
 
   private static func datagram(
     from sender: Address, _ body: Message.Body, nonce: UInt64 = 1, stamp: Stamp = .initial,
-    _ lineage: Lineage = .unknown, wantsIntroduction: Bool = false, rumours: [Record] = []
+    wantsIntroduction: Bool = false, rumours: [Record] = []
   ) -> [UInt8] {
     var message = Message(
       sender: Message.Sender(address: sender, incarnation: firstIncarnation, wantsIntroduction: wantsIntroduction),
       stamp: stamp,
       digest: 0, nonce: nonce, body: body, rumours: rumours)
-    message.lineage = lineage
+    message.age.isKnown = true
     message.sender.cookie = 1
     if wantsIntroduction { message.paddedSize = Wire.introductionSize }
     return Wire.encode(message, cluster: cluster)
