@@ -335,8 +335,15 @@ extension Cluster {
 
   private mutating func resume(_ host: Int) {
     hosts[host].activity = .running
+    // A node must notice so long a stall, and may not take the ages in the waiting datagrams at face value.
+    for index in hosts[host].socket.indices where time - hosts[host].socket[index].arrived > Cluster.obviousStall {
+      hosts[host].socket[index].packet.transitStart = nil
+    }
     catchUp(host)
   }
+
+  /// A node has something to do every second, and calls it a stall if it is a fifth of a second late.
+  private static let obviousStall: Duration = .milliseconds(1500)
 
   private mutating func leave(_ host: Int) {
     hosts[host].isLeaving = true

@@ -90,8 +90,8 @@ enum HostFaults {
     }
   }
 
-  /// Plans wall clocks that are wrong for a while, and then step back to where they were. The errors range from too small
-  /// to count as a step, to most of a year.
+  /// Plans wall clocks that are wrong for a while, and then step back to where they were. The errors range from too
+  /// small to count as a step, to most of a year.
   private static func planSkews(_ episodes: inout EpisodeGenerator) {
     let errors: [Duration] = [.milliseconds(200), .seconds(3), .seconds(120), .seconds(300 * secondsPerDay)]
     episodes.plan(every: 5, lasting: 10) { episodes, begin, end in

@@ -1,7 +1,7 @@
 internal import UnumCore
 
-/// Plans timed and forced writes, and changes of single bits, which only voters take. Timers are short, so that many end before other load
-/// overwrites them.
+/// Plans timed and forced writes, and changes of single bits, which only voters take. Timers are short, so that many
+/// end before other load overwrites them.
 enum TimedWriteEpisodes {
   static func plan(hasVoters: Bool, _ episodes: inout EpisodeGenerator) {
     episodes.plan(every: 1, lasting: 1) { episodes, begin, _ in

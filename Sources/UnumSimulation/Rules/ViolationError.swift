@@ -21,16 +21,16 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case completedOnce
     /// A node accepts the value that the client asked for, on top of the stamp that it held and of its timer's end.
     case resultsAreTrue
-    /// With right clocks, no write replaces one that began after it was accepted. So no write is reported as overwritten,
-    /// and no wait fails as overwritten.
+    /// With right clocks, no write replaces one that began after it was accepted. So no write is reported as
+    /// overwritten, and no wait fails as overwritten.
     case laterWriteWins
-    /// Whatever the wall clocks say, no wait is confirmed for a write that lost to an earlier one with another value. The
-    /// tolerance is the time that the earlier write spent in datagrams.
+    /// Whatever the wall clocks say, no wait is confirmed for a write that lost to an earlier one with another value.
+    /// The tolerance is the time that the earlier write spent in datagrams.
     case waitsAreTrue
     /// A node reports within seconds that an earlier write, or one of unknown age, has replaced its last write.
     case lossIsTold
-    /// A write is reported as overwritten only by an earlier write with another value, never by its own timer's end, and
-    /// never twice.
+    /// A write is reported as overwritten only by an earlier write with another value, never by its own timer's end,
+    /// and never twice.
     case lossIsTrue
     /// If a node has a disk, nobody sees its write before the disk has it, and the node's next process has it too.
     case writesAreStored

@@ -190,7 +190,8 @@ import UnumSimulation
   @Test(.enabled(if: TestVariable.isOn("UNUM_CURVE"), "It is a measurement; UNUM_CURVE=1 runs it."))
   func `the curve of rate, size, loss and bytes`() throws {
     print(
-      "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,uninformed,median ms,99 % ms,packets,bytes"
+      "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,uninformed,"
+        + "median ms,99 % ms,packets,bytes"
     )
     let variants = [
       pushSettings(directMailUpTo: 64, fanout: 4, neighbours: 2, rate: 800),

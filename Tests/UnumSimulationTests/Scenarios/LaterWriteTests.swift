@@ -131,6 +131,30 @@ private let year = Duration.seconds(365 * 86_400)
     expectLastWriteWon(in: cluster)
   }
 
+  /// The winner's age leaves out the ten seconds in the socket, which would make it look later than the write.
+  @Test(arguments: 1...12 as ClosedRange<UInt64>)
+  func `a wait is not confirmed by datagrams that waited through a stall`(seed: UInt64) throws {
+    var cluster = Cluster.sized(hosts: 3, seed: seed)
+    cluster.perform(.turnClock(2, by: .seconds(-120)))
+    cluster.partition([0, 1], [2])
+    cluster.write(0, on: 0)
+    cluster.run(for: .seconds(2))
+    cluster.perform(.write(2, Write(.set(1)).waiting(for: .majority, within: .seconds(5))))
+    cluster.run(for: .milliseconds(100))
+
+    cluster.perform(.pause(2))
+    cluster.heal()
+    cluster.run(for: .seconds(3))
+    cluster.partition([0, 1], [2])
+    cluster.run(for: .seconds(10))
+    cluster.perform(.resume(2))
+    cluster.heal()
+    try cluster.requireConvergence(within: .seconds(60))
+
+    #expect(cluster.values == [0, 0, 0])
+    #expect(cluster.lastReceipt?.outcome == .overwritten)
+  }
+
   // MARK: The limits
 
   @Test func `with no clock set, writes count on in order, and take the time once the clocks are set`() throws {

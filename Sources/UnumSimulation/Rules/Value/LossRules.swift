@@ -60,7 +60,9 @@ struct LossRules {
   ) {
     guard let (write, requestedAt) = last, step.shownStamp != write, step.shownStamp != write.end else { return }
     let held = step.shownStamp
-    if held.keeps(write) || history.mayLookLater(held, than: requestedAt, transit: transit[held], at: step.time) {
+    let isLater = history.mayLookLater(
+      held, than: write, requestedAt: requestedAt, transit: transit[held], at: step.time)
+    if isLater || held.keeps(write) {
       last = nil
       return
     }

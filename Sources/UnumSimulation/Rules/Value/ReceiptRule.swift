@@ -5,8 +5,8 @@
 // share a host, so the two sides of a partition can never both confirm one.
 //
 // A wrong clock may give an earlier write the greater stamp. To confirm a wait, the writer and enough members must hold
-// a stamp that keeps the write, or that is later by the true time. Ages need no wall clock, so this rule applies however
-// many clocks are wrong.
+// a stamp that keeps the write, or that is later by the true time. Ages need no wall clock, so this rule applies
+// however many clocks are wrong.
 //
 // For any other goal, a voter is a copy only if it would show the write after a restart. Its vote is not enough.
 
@@ -19,13 +19,10 @@ struct ReceiptRule: Sendable {
     let isVoter: Bool
     /// All stamps that the process held, oldest first.
     var held: [Stamp]
-    /// The greatest stamp on its disk; nil if it had no disk.
-    var stored: Stamp?
+    /// All stamps that its disk has synced; empty without a disk.
+    var stored: [Stamp]
 
-    func hasStored(_ stamp: Stamp) -> Bool {
-      guard let stored else { return false }
-      return stored >= stamp
-    }
+    func hasStored(_ stamp: Stamp) -> Bool { stored.reversed().contains { $0 >= stamp } }
   }
 
   private var processes: [Process] = []
@@ -37,13 +34,12 @@ struct ReceiptRule: Sendable {
 
   mutating func processStarted(_ host: Int, with stamp: Stamp, stored: Stamp?, isVoter: Bool) {
     currentProcess[host] = processes.count
-    processes.append(Process(host: host, isVoter: isVoter, held: [stamp], stored: stored))
+    processes.append(Process(host: host, isVoter: isVoter, held: [stamp], stored: stored.map { [$0] } ?? []))
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
     guard let process = currentProcess[host] else { return }
-    let previous = processes[process].stored ?? stamp
-    processes[process].stored = max(previous, stamp)
+    processes[process].stored.append(stamp)
   }
 
   mutating func markAccepted(_ stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
@@ -105,15 +101,24 @@ struct ReceiptRule: Sendable {
     }
     // Voters put all writes into one order.
     guard receipt.outcome == .copied, !step.hasVoters else { return }
-    func isCopy(_ stamp: Stamp) -> Bool {
+    func isCopy(_ stamp: Stamp, transit: Duration?) -> Bool {
       if stamp.keeps(write) { return true }
-      return stamp > write && history.mayLookLater(stamp, than: requestedAt, transit: transit[stamp], at: step.time)
+      return stamp > write
+        && history.mayLookLater(stamp, than: write, requestedAt: requestedAt, transit: transit, at: step.time)
     }
-    let lostCopies = holders { $0 >= write }.count - holders(where: isCopy).count
-    let hasTooFewCopies = lostCopies > 0 && holders(where: isCopy).count < receipt.needed
-    guard hasTooFewCopies || !isCopy(held) else { return }
+    guard isCopy(held, transit: transit[held]) else {
+      return findings.broken(.waitsAreTrue, "confirms \(write), which has lost to \(held)")
+    }
+    let candidates = holders { $0 >= write }
+    // A member with a disk counts for what it has stored. The writer may never have seen that stamp.
+    let copies = candidates.count { process in
+      let stamps = process.stored.isEmpty ? process.held : process.stored
+      return stamps.reversed().contains { isCopy($0, transit: transit[$0] ?? .zero) }
+    }
+    // `checkCopies` finds a count that is too high for any other reason.
+    guard copies < receipt.needed, candidates.count >= receipt.needed else { return }
     findings.broken(
-      .waitsAreTrue, "confirms \(write) while it holds \(held), and \(lostCopies) held only earlier writes")
+      .waitsAreTrue, "confirms \(write) with \(copies) of \(receipt.needed) copies, counting earlier writes")
   }
 
   private func checkVotersDisks(for receipt: Receipt, _ holders: [Process], _ findings: inout ViolationCollector) {

@@ -1,8 +1,8 @@
 // How long each stamp was inside datagrams, on its way from its writer to one process.
 //
 // No node can count that time into a stamp's age, so it is the tolerance of the rules about lost writes: "a network
-// delay". We measure it for each stamp and process, because a fixed bound would have to cover the worst faults, and would
-// excuse almost anything. The time includes the wait in a receiver's socket.
+// delay". We measure it for each stamp and process, because a fixed bound would have to cover the worst faults, and
+// would excuse almost anything. The wait in a receiver's socket counts, but not in a long stall.
 
 internal import UnumCore
 

@@ -38,12 +38,19 @@ struct WriteHistory {
     return made - driftError(since: min(made, instant), at: now) < instant
   }
 
-  /// Whether a node may find now that the stamp was not written before this instant. The stamp looks younger by its time
-  /// in `transit` to the node, and has no known age if that is nil.
-  func mayLookLater(_ stamp: Stamp, than instant: Instant, transit: Duration?, at now: Instant) -> Bool {
+  /// Whether a node may find now that the stamp is no earlier than a write that was requested at this time. The stamp
+  /// looks younger by its time in `transit` to the node, and has no known age if that is nil.
+  func mayLookLater(_ stamp: Stamp, than write: Stamp, requestedAt: Instant, transit: Duration?, at now: Instant)
+    -> Bool
+  {
     guard let made = time(of: stamp), let transit else { return false }
+    let isSame = stamp.value == write.value && stamp.timer == write.timer
+    let instant = isSame ? requestedAt - WriteHistory.sameTimerLeeway : requestedAt
     return made + transit + driftError(since: min(made, instant), at: now) >= instant
   }
+
+  /// Hosts that set one timed value within this time all succeed, although the earliest timer may be the one that runs.
+  private static let sameTimerLeeway: Duration = .milliseconds(100)
 
   /// By how much two monotonic clocks may differ about the time since `start`. Each rounds to a microsecond.
   private func driftError(since start: Instant, at now: Instant) -> Duration {
