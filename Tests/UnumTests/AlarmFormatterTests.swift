@@ -295,7 +295,8 @@ struct AlarmFormatterTests {
     ),
     (
       .generationAhead, "the next generation is more than a second ahead of the clock of n3",
-      "Check the clocks of all nodes. If they are right and this lasts, follow \(Alarm.runbooks)"
+      "Check the clocks of all nodes. A small lead ends by itself; otherwise follow "
+        + "\"Discard a stamp that is years ahead\" in \(Alarm.runbooks)"
     ),
   ])
   func `each fault of the clock has its own text`(fault: HealthSnapshot.ClockFault, detail: String, remedy: String) {

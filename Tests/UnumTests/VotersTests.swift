@@ -112,10 +112,12 @@ import UnumCore
   {
     let one = try await TestNode.start()
 
-    await #expect(throws: StoreError.noVoters) { try await one.node.add(1) }
-    await #expect(throws: StoreError.noVoters) { try await one.node.setBit(0, to: true) }
-    await #expect(throws: StoreError.noVoters) { try await one.node.set(1, ifCurrent: .initial) }
-    await #expect(throws: StoreError.noVoters) { try await one.node.readLinearizable() }
+    await #expect(throws: StoreError.noVoters(for: .read)) { try await one.node.add(1) }
+    let bitError = await #expect(throws: StoreError.self) { try await one.node.setBit(0, to: true) }
+    #expect(bitError?.code == .noVoters)
+    #expect(bitError?.description.hasSuffix("Set the whole value.") == true)
+    await #expect(throws: StoreError.noVoters(for: .read)) { try await one.node.set(1, ifCurrent: .initial) }
+    await #expect(throws: StoreError.noVoters(for: .read)) { try await one.node.readLinearizable() }
     #expect(one.node.current == .initial)
     try await one.stop()
   }
