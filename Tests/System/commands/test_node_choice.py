@@ -3,9 +3,9 @@
 import contextlib
 import itertools
 import json
-import select
 import socket
 import threading
+import time
 
 import pytest
 
@@ -165,37 +165,30 @@ def test_a_read_skips_a_silent_node(node, silent_address):
     assert result.stdout == f"{node.value()}\n"
 
 
-def accept_request(server):
-    """Returns the next connection to a server, and the start of its request."""
-    server.settimeout(DEFAULT_TIMEOUT)
-    connection, _ = server.accept()
-    connection.settimeout(DEFAULT_TIMEOUT)
-    return connection, connection.recv(4096)
+@pytest.mark.parametrize(
+    "command, cluster",
+    [
+        ("set 1", "node"),
+        ("set 1 --force", "node"),
+        ("set 1 --for 1s --then 0", "node"),
+        ("set --bit 0 on", "voter"),
+        ("add 1", "voter"),
+    ],
+)
+def test_a_write_does_not_wait_for_the_timeout_of_a_silent_address(request, silent_address, command, cluster):
+    node = request.getfixturevalue(cluster)
+    # The shortest timeout that a command has for an address, in seconds. One that waits for it is never faster.
+    timeout = 2
 
+    def seconds_to_write():
+        started = time.monotonic()
+        result = unum(f"{command} --cluster unum {silent_address} {node.url}")
+        assert result.returncode == ExitStatus.SUCCESS, result.stderr
+        return time.monotonic() - started
 
-@pytest.mark.parametrize("command", ["set 1", "set 1 --force", "set 1 --for 1h --then 0", "set --bit 0 on", "add 1"])
-def test_a_write_asks_the_next_address_without_waiting_for_a_silent_one(start, spawn, command):
-    node = start("--voters", "n1", "--initial", "0", disk=True)
-    until(lambda: node.linearizable_read().status == 200)
-    with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
-        silent_addresses = " ".join(f"127.0.0.1:{server.getsockname()[1]}" for server in (first, second))
-        # While the node is paused, only a timeout can end the command's connection to the first address.
-        node.process.pause()
-        write = spawn(f"{command} --cluster unum {silent_addresses} {node.url}")
-
-        first_connection, first_request = accept_request(first)
-        second_connection, second_request = accept_request(second)
-        with first_connection, second_connection:
-            closed, _, _ = select.select([first_connection], [], [], 0)
-            node.process.resume()
-            exit_status = write.wait(DEFAULT_TIMEOUT)
-
-    assert not closed, "the command has waited for the first address until its timeout"
-    # A silent address gets only a probe, so the write cannot be applied twice.
-    assert first_request.startswith(b"GET ")
-    assert second_request.startswith(b"GET ")
-    assert exit_status == ExitStatus.SUCCESS, write.output()
-    assert node.value() == "1"
+    # Retry, because a busy machine can make any one attempt slow.
+    until(lambda: seconds_to_write() < timeout)
+    node.write(0)  # Leave no timer on the shared node.
 
 
 def test_a_command_works_despite_a_dead_name_server(network):

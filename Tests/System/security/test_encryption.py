@@ -41,6 +41,8 @@ GOSSIP_PORT = 7946
 
 WIRE_VERSION = 2
 ENCRYPTED_FLAG = 1
+# The body has the stamp's age and the sender's clock.
+TIMES_FLAG = 2
 NOTICE_KIND = 11
 MAXIMUM_DATAGRAM_SIZE = 1232
 # At its start, a node tests its socket by sending itself this many random bytes.
@@ -264,10 +266,10 @@ def cluster(network):
         yield cluster.await_formed()
 
 
-def assert_header_is_valid(datagram, key):
+def assert_header_is_valid(datagram, key, flags):
     header = Header.parse(datagram)
     assert header.version == WIRE_VERSION
-    assert header.flags == ENCRYPTED_FLAG
+    assert header.flags == flags
     assert header.cluster_hash == cluster_hash("unum")
     assert header.key_id == key.id
 
@@ -287,7 +289,7 @@ def test_the_golden_datagram_of_the_swift_tests_can_be_decrypted():
 
     plaintext = key.decrypt(datagram)
 
-    assert_header_is_valid(datagram, key)
+    assert_header_is_valid(datagram, key, flags=ENCRYPTED_FLAG)
     assert Body.parse(plaintext).stamp == Stamp(generation=3, value=5)
 
 
@@ -321,7 +323,7 @@ def test_all_datagrams_are_encrypted_across_a_key_rotation_and_a_restart(cluster
     plaintexts = []
     for datagram in datagrams:
         [matching_key] = [key for key in (old_key, cluster.key, unrelated_key) if key.decrypt(datagram)]
-        assert_header_is_valid(datagram, matching_key)
+        assert_header_is_valid(datagram, matching_key, flags=ENCRYPTED_FLAG | TIMES_FLAG)
         plaintexts.append(matching_key.decrypt(datagram))
 
     # The values and the names are sent, but never in cleartext.
