@@ -269,8 +269,8 @@ def test_a_timed_write_warns_if_its_own_value_follows_unasked(node, before, argu
 @pytest.mark.parametrize(
     "before, arguments, stderr",
     [
-        ("set 0", "set 1 --for 1h", "unum: note: after 1h the value returns to 0\n"),
-        ("set 1 --for 1h --then 7", "set 1 --for 30m", "unum: note: after 30m the value returns to 7\n"),
+        ("set 0", "set 1 --for 1h", "unum: note: when the timer ends, the value returns to 0\n"),
+        ("set 1 --for 1h --then 7", "set 1 --for 30m", "unum: note: when the timer ends, the value returns to 7\n"),
         ("set 0", "set 1 --for 1h --then 0", ""),
         ("set 0", "set 1", ""),
     ],

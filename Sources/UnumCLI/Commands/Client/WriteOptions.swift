@@ -66,7 +66,7 @@ struct WriteOptions: ParsableArguments {
   private func nameNextValue(of stamp: Stamp, after write: Write) {
     guard case .setTimed(_, _, then: nil) = write.change, let timer = stamp.timer else { return }
     guard timer.then == stamp.value else {
-      return Terminal.printError("note: after \(timer.duration.inLargestUnit) the value returns to \(timer.then)")
+      return Terminal.printError("note: when the timer ends, the value returns to \(timer.then)")
     }
     Terminal.printError(
       "warning: the same value, \(stamp.value), follows when the timer ends. For another one, write again with --then")
