@@ -101,6 +101,18 @@ struct RoomToGrowTests {
     #expect(Array(bytes[Offset.age..<Offset.age + 16]) == age.bigEndianBytes + message.clock.bigEndianBytes)
   }
 
+  @Test func `an absurd age is capped, so that it does not wrap around as it grows`() {
+    var fixture = NodeFixture.settled(peers: 1)
+    let bytes = Self.encode(Peer(1).holding(fixture.stamp(1)).message(.gossip)) {
+      $0.replaceSubrange(Offset.age..<Offset.age + 8, with: UInt64.max.bigEndianBytes)
+    }
+
+    _ = fixture.handle(.received(bytes, from: Peer(1).address))
+    fixture.advance(by: .seconds(1))
+
+    #expect(fixture.ack?.age == .known(.microseconds(Stamp.maximumGeneration)))
+  }
+
   @Test(arguments: [0, 1 << 62, UInt64(Int64.max), 1 << 63, .max] as [UInt64])
   func `no age and no clock crashes a node, or leaves it unwritable`(word: UInt64) throws {
     var fixture = NodeFixture.settled(peers: 1)

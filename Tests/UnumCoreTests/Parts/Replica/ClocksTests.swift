@@ -129,6 +129,20 @@ struct ClocksTests {
     #expect(fixture.status.clocksAhead == 0)
   }
 
+  @Test func `the stamp that replaces one that was given up does not inherit its age`() {
+    let stamp = Stamp(generation: 7, value: 70)
+    var fixture = nodeAhead(years: 26, knowing: [one.holding(stamp)])
+    fixture.responding = []
+    fixture.requestSet(5, id: 2)
+    fixture.advance(by: .milliseconds(10))
+
+    fixture.correctClock()
+    _ = fixture.handle(.timePassed)
+
+    #expect(fixture.node.stamp == stamp)
+    #expect(fixture.ack?.age == .unknown)
+  }
+
   @Test func `a write that was given up is not reported as lost when others write later`() {
     var member = Peer(1)
     member.stamp = Stamp(generation: 7, value: 70)

@@ -102,6 +102,16 @@ struct OwnWritesTests {
     #expect(effects.losses == [])
   }
 
+  @Test mutating func `the same value ends the doubt that a stamp of unknown age has raised`() {
+    fixture.receiveNotify(rival)
+    fixture.advance(by: .seconds(1))
+    let same = Stamp(generation: rival.generation + 1, value: 1)
+
+    let effects = fixture.receiveNotify(same) + fixture.advance(by: .seconds(5))
+
+    #expect(effects.losses == [])
+  }
+
   @Test mutating func `the same value does not hide a loss that follows`() {
     fixture.receiveGossip(Stamp(generation: rival.generation - 1, value: 1), age: older)
     fixture.advance(by: .seconds(5))
@@ -150,6 +160,17 @@ struct OwnWritesTests {
     let effects = fixture.requestSet(1) + fixture.advance(by: .seconds(5))
 
     #expect(effects.losses == [])
+  }
+
+  @Test mutating func `a later write that replaced one of ours does not hide the doubt about our next`() {
+    fixture.receiveGossip(rival, age: .known(.zero))
+    fixture.requestSet(1)
+    let next = fixture.node.stamp
+    let notified = Stamp(generation: next.generation + 1, value: 0)
+
+    let effects = fixture.receiveNotify(notified) + fixture.advance(by: .seconds(2))
+
+    #expect(effects.losses == [.writeUnknown(next, by: notified)])
   }
 
   /// The stamp that arrives is 20 s old, and the write 31 s.

@@ -114,6 +114,16 @@ struct RivalCopiesTests {
     #expect(effects.receiptOutcomes == [.unknown])
   }
 
+  @Test func `a rival that has waited in the socket during a stall is not a copy, although our next write beats it`() {
+    var fixture = Self.waiting(for: .count(2))
+    fixture.requestSet(1, id: 2)
+    fixture.skipTime(.seconds(30))
+
+    let effects = fixture.receiveGossip(Self.greater, age: Self.older) + fixture.advance(by: .milliseconds(100))
+
+    #expect(effects.receiptOutcomes == [.tooFewCopies])
+  }
+
   @Test(arguments: [Self.older, .unknown], [DurabilityState.inMemory, .stored])
   func `a member that holds a rival is not a copy, until it takes our later write`(
     age: StampAge, durability: DurabilityState
@@ -267,6 +277,21 @@ struct RivalCopiesTests {
 
     effects = fixture.handle(.stored) + fixture.advance(by: .milliseconds(50))
     #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  /// Both stamps arrive before the wait begins. The one that we hold has the write's value, so it ends no wait.
+  @Test func `a member that showed a rival while the write waited for our disk is not a copy`() {
+    var fixture = NodeFixture.settled(peers: 2) { $0.hasDisk = true }
+    fixture.responding = []
+    fixture.requestSet(1, waitFor: .all, within: .milliseconds(100))
+    let same = Stamp(generation: Self.greater.generation + 1, value: 1)
+    fixture.receiveGossip(same, age: Self.older, from: Peer(1))
+    fixture.receiveGossip(Self.greater, age: Self.older, from: Peer(2))
+
+    let effects = fixture.handle(.stored) + fixture.handle(.stored) + fixture.advance(by: .milliseconds(100))
+
+    #expect(effects.receiptOutcomes == [.tooFewCopies])
+    #expect(effects.receipts.map(\.behind) == [["p2"]])
   }
 
   /// A datagram gives only the generation on a disk that is still storing. It may be that of a rival that we never saw.
