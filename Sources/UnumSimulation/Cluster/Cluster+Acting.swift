@@ -194,11 +194,8 @@ extension Cluster {
     endProcess(on: host)
   }
 
-  /// The name in notifies that come from outside the cluster.
-  static let outsider = "outside"
-
   private mutating func notify(_ host: Int, of value: Int64, in generation: UInt64) {
-    handle(.notified(Stamp(generation: generation, value: value), by: Cluster.outsider, nextRequest()), on: host)
+    handle(.notified(Stamp(generation: generation, value: value), by: OrderRule.outsider, nextRequest()), on: host)
   }
 
   /// Whether an action makes sense now. A crash of a host that is down, for example, does not.

@@ -21,7 +21,7 @@ struct OrderRule {
     switch step.event {
     case .writeRequested(_, let request):
       floors[request] = greatestWrites.last { $0.acceptedAt + OrderRule.tolerance <= step.time }?.stamp
-    case .notified(let stamp, Cluster.outsider, _):
+    case .notified(let stamp, OrderRule.outsider, _):
       if stamp.generation > step.wall + UInt64(OrderRule.tolerance.microseconds) { applies = false }
     default: break
     }
@@ -48,6 +48,8 @@ struct OrderRule {
     if last > greatestWrites.last?.stamp ?? .minimum { greatestWrites.append((last, step.time)) }
   }
 
+  /// The name in notifies that come from outside the cluster.
+  static let outsider = "outside"
   /// A simulated node can take several writes in one microsecond, and then counts this far ahead of its clock at most.
   private static let tolerance: Duration = .microseconds(10)
 }
