@@ -27,12 +27,13 @@ def test_a_node_without_seeds_that_restarts_serves_the_clusters_value_and_not_it
     seed = start_seed(network, value=1)
     joiner = network.host("10.0.0.2/24").start("--join", seed.address)
     until(lambda: is_formed([seed, joiner]))
+    written = seed.ask("GET /get").etag
     seed.stop()
     until(lambda: joiner.statuses()[seed.name] == "left")
 
     seed.start()
 
-    assert next(seed.watch())["id"] == "1.1"
+    assert next(seed.watch())["id"] == written
 
 
 def test_a_node_accepts_no_write_while_the_lookup_of_its_seed_hangs(network):
