@@ -45,7 +45,8 @@ struct OrderRule {
       if stamp <= floor { findings.broken(.laterWriteWins, "writes \(stamp), which loses to the earlier \(floor)") }
     }
     let last = stamp.end ?? stamp
-    if last > greatestWrites.last?.stamp ?? .minimum { greatestWrites.append((last, step.time)) }
+    let greatest = greatestWrites.last?.stamp ?? .minimum
+    if last > greatest { greatestWrites.append((last, step.time)) }
   }
 
   /// The name in notifies that come from outside the cluster.

@@ -85,7 +85,8 @@ struct ResultRules {
     let hasRightEnd = request.then == nil || request.then == stamp.timer?.then
     // A timed base reserves a generation for its end, which must not replace the write.
     let isOnTop = stamp.generation > request.base.lastGeneration
-    if change.canMake(stamp), hasRightEnd, isOnTop, stamp == request.made ?? stamp { return }
+    let isAsMade = request.made == nil || request.made == stamp
+    if change.canMake(stamp), hasRightEnd, isOnTop, isAsMade { return }
     findings.broken(.resultsAreTrue, "\(change.description) on top of \(request.base) was accepted as \(stamp)")
   }
 
