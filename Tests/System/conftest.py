@@ -14,10 +14,15 @@ from unum_harness.hosts.loopback import Loopback
 from unum_harness.hosts.namespaces import Network
 from unum_harness.node import Node
 from unum_harness.processes import Process, Sandbox
-from unum_harness.project import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT
+from unum_harness.project import ENVIRONMENT, IMAGE_FILES, PROGRAM, ROOT, new_home
 
 # `.ci/run install` puts programs such as nginx and kubectl beside this Python.
 os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"], ENVIRONMENT["PATH"]])
+
+# Tools such as docker and swift inherit this environment, and need the real HOME. A node that one of them starts
+# must not store its value there.
+os.environ["XDG_STATE_HOME"] = str(new_home())
+os.environ.pop("STATE_DIRECTORY", None)
 
 # Under `nohup` or a script's `&`, pytest ignores these signals, and its child processes would inherit that.
 # An empty handler has the same effect on pytest, but is not inherited.

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT
+from unum_harness.project import ENVIRONMENT, PROGRAM, ROOT, new_home
 
 # A command-line argument, or the value of an environment variable. It is converted with `str`.
 Argument: TypeAlias = str | float | Path
@@ -94,9 +94,9 @@ def unum(
     wrapper: Sequence[Argument] = (),
     **variables: str | Path,
 ) -> Result:
-    """Runs `unum` to completion, with these environment variables. See `unum_command` for the arguments."""
+    """Runs `unum` to completion, with an empty home and these variables. See `unum_command` for the arguments."""
     command = unum_command(arguments, wrapper)
-    environment = {**ENVIRONMENT, **variables}
+    environment = {**ENVIRONMENT, "HOME": new_home(), **variables}
     return subprocess.run(command, env=environment, cwd=directory, capture_output=True, text=True, timeout=90)
 
 

@@ -219,7 +219,7 @@ class Reader:
 
     def shell(self, script: str) -> list[str]:
         """The command that runs a script on the reader's host, in the reader's directory."""
-        setup = f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD"
+        setup = f"cd {self.directory}; PATH=$PWD:$PATH; export TMPDIR=$PWD HOME={self.host.home}"
         return [*self.host.nsenter, "sh", "-ec", f"{setup}; {script}"]
 
     def follow(self, commands: Sequence[Command]) -> None:

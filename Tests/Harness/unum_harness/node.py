@@ -33,7 +33,8 @@ class Node(Client):
 
     - `port` is the HTTP port that the options set, or 0 if the kernel picks it.
     - `tokens` and `keys` are the contents of its token file and its key file.
-    - `disk` gives it a data directory.
+    - `disk` gives it a named data directory, and `default_directory` leaves the choice to the program, which stores
+      under its host's `home`. With neither, the node is told to keep its value in memory, by an empty DATA_DIR.
     - `file_limit` limits its open files. It is a number, or "soft:hard".
     """
 
@@ -46,6 +47,7 @@ class Node(Client):
         tokens: str | None = None,
         keys: str | None = None,
         disk: bool = False,
+        default_directory: bool = False,
         file_limit: int | str | None = None,
         program: str | Path = PROGRAM,
         **variables: Argument,
@@ -55,6 +57,7 @@ class Node(Client):
         self.name = name
         self.program = program
         self.variables: dict[str, Argument] = {"NODE_NAME": name, **variables}
+        self._default_variables: dict[str, Argument] = {} if default_directory else {"DATA_DIR": ""}
         self._has_fixed_port = port != 0
         self._file_limit = file_limit
         self._process: Process | None = None
@@ -87,7 +90,7 @@ class Node(Client):
             log.write_text("")
         prlimit = ["prlimit", f"--nofile={self._file_limit}"] if self._file_limit else []
         command: list[Argument] = [*prlimit, *wrapper, self.program, *self.options]
-        self._process = self.host.spawn(command, self.variables | variables, log=log)
+        self._process = self.host.spawn(command, self._default_variables | self.variables | variables, log=log)
         if wait:
             self.await_start()
         if wait and is_first_start and not self.has_seeds_or_size():

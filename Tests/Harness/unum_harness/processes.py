@@ -14,7 +14,7 @@ from typing import Any, Self, TypeAlias
 
 from unum_harness.client import Client
 from unum_harness.commands import Argument
-from unum_harness.project import ENVIRONMENT
+from unum_harness.project import ENVIRONMENT, new_home
 from unum_harness.waiting import until
 
 # Environment variables.
@@ -133,6 +133,8 @@ class Sandbox:
 
     def __init__(self, directory: str | Path) -> None:
         self.directory = Path(directory)
+        # The processes' HOME. No node finds there what the node of another test has stored.
+        self.home = new_home()
         self.processes: list[Process] = []
         self.nodes: list[Client] = []
         # Some tests open thousands of sockets.
@@ -140,7 +142,7 @@ class Sandbox:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
 
     def spawn(self, command: Sequence[Argument], variables: Variables | None = None, **options: Any) -> Process:
-        process = Process(command, variables, **options)
+        process = Process(command, {"HOME": self.home, **(variables or {})}, **options)
         self.processes.append(process)
         return process
 

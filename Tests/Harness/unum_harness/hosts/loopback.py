@@ -21,6 +21,7 @@ class Loopback:
 
     def __init__(self, sandbox: Sandbox) -> None:
         self.sandbox = sandbox
+        self.home = sandbox.home
 
     def socket(self) -> socket.socket:
         return socket.socket()

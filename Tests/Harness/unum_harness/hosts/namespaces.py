@@ -22,7 +22,7 @@ from unum_harness.commands import Argument, require_tool, run
 from unum_harness.hosts import delay
 from unum_harness.node import Node
 from unum_harness.processes import Process, Sandbox, Variables
-from unum_harness.project import ENVIRONMENT
+from unum_harness.project import ENVIRONMENT, HOMES, new_home
 from unum_harness.waiting import until
 
 # The IP addresses of each host name: {"seeds": ["10.0.0.1", "10.0.0.2"]}.
@@ -48,6 +48,7 @@ def isolate() -> None:
         if os.geteuid() != 0:
             unshare += ["--user", "--map-root-user"]
         this_script = [sys.executable, "-B", *sys.argv]
+        HOMES.cleanup()  # An exec skips Python's own cleanup.
         os.execvpe("unshare", unshare + this_script, os.environ | {ISOLATED_MARKER: "1"})
     run("ip link set lo up")
 
@@ -66,11 +67,12 @@ def _hosts_file_text(records: NameRecords) -> str:
 
 
 class Host:
-    """A machine with loopback, its own /etc/hosts, an empty /etc/default, and no name server."""
+    """A machine with loopback, its own home and /etc/hosts, an empty /etc/default, and no name server."""
 
     def __init__(self, network: "Network", name: str) -> None:
         self.sandbox = network
         self.name = name
+        self.home = new_home()
         # The first IP address that the host was given.
         self.address: str | None = None
         self.holder = self._create_namespaces()
@@ -102,10 +104,10 @@ class Host:
 
     def run(self, script: str, input: str | None = None) -> str:
         """Runs a shell script on this host, and returns its output. Every command must succeed."""
-        return run([*self.nsenter, "sh", "-ec", script], input=input, env=ENVIRONMENT)
+        return run([*self.nsenter, "sh", "-ec", script], input=input, env=ENVIRONMENT | {"HOME": str(self.home)})
 
     def spawn(self, command: Sequence[Argument], variables: Variables | None = None, **options: Any) -> Process:
-        return self.sandbox.spawn([*self.nsenter, *command], variables, **options)
+        return self.sandbox.spawn([*self.nsenter, *command], {"HOME": self.home, **(variables or {})}, **options)
 
     def start(
         self,
