@@ -44,15 +44,14 @@ RUN share=/image/usr/share && \
 #
 # Clients such as `unum get https://…` need the authorities' certificates.
 #
-# An empty volume gets the owner of the directory that it covers. So a node can write to a volume at /data (DATA_DIR=/data)
-# without being root. There is no `VOLUME` line, because with one every container would leave an unnamed volume behind, also
-# those that keep nothing.
+# An empty volume gets the owner and the mode of the directory that it covers. With the mode of /tmp, a node can write to a
+# new volume at /data whichever user it runs as (`--user`).
 RUN ldd /image/usr/bin/unum | grep -o '/lib[^ ]*' | xargs -I{} cp -L --parents {} /image && \
     mkdir -p /image/etc && \
     echo 'hosts: files dns' > /image/etc/nsswitch.conf && \
     echo 'multi on' > /image/etc/host.conf && \
     install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt && \
-    install -d -o 10001 -g 10001 /image/data
+    install -d -m 1777 -o 10001 -g 10001 /image/data
 # The versions and licences of what we copied from Debian, at the paths where scanners for vulnerabilities look.
 RUN mkdir -p /image/var/lib/dpkg/status.d && \
     for package in libc6 libgcc-s1 libstdc++6 zlib1g ca-certificates; do \
@@ -84,6 +83,10 @@ LABEL org.opencontainers.image.title="unum" \
       org.opencontainers.image.base.name="scratch"
 COPY --from=build /image /
 ENV PATH=/usr/bin
+# A node keeps its value in a volume, which it can write to also with `--read-only`. Without `--volume NAME:/data`, each
+# container gets an unnamed one.
+ENV DATA_DIR=/data
+VOLUME /data
 # A number, so that Kubernetes can see that it is not root. The image has no list of users.
 USER 10001:10001
 EXPOSE 7946/udp 8080/tcp
