@@ -13,14 +13,15 @@ import math
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from polling import Nonce, PollingVoter, Response
+from confirmation import ConfirmingVoter
+from polling import Nonce, Response
 from voter import Record
 
 if TYPE_CHECKING:
     from world import World
 
 
-class MeasuringVoter(PollingVoter):
+class MeasuringVoter(ConfirmingVoter):
     """A voter that measures its distances by its polls. Polls need no sync, so slow disks do not look far."""
 
     def __init__(self, world: World, name: int, disk: Record) -> None:

@@ -134,6 +134,10 @@ class Follower:
         self.shown = max(self.shown, stamp)
         self.countdown.start(self.shown)
 
+    def says_ready(self) -> bool:
+        """A follower needs no confirmation, so it may say this with an old stamp."""
+        return True
+
     def request(self, op: Op) -> None:
         self.waiting.append(op)
         # If others were waiting already, a batch or a request for a token is under way.

@@ -416,6 +416,37 @@ def seated_without_round(world: ScriptedWorld) -> bool:
     return world.run_until(b.is_ready)
 
 
+def believe_emptied_voter(world: ScriptedWorld) -> bool:
+    """A voter that has missed the first write must not take the word of a voter whose disk was emptied."""
+    a, b, c = world.proposer_first()
+    world.isolate(c)
+    was_agreed = world.add_on(a)
+    world.settle()
+
+    # All voters stop. Voter a stays away, and b comes back empty.
+    world.stop(a)
+    world.wipe(b)
+    c = world.restart(c)
+    world.heal()
+    return was_agreed and not world.run_until(c.says_ready, timeout=2000)
+
+
+def believe_below_own_vote(world: ScriptedWorld) -> bool:
+    """A restarted voter must not go back behind a write that it voted for, on the word of a voter that missed it."""
+    a, b, c = world.proposer_first()
+    world.add_on(a)
+    world.settle()
+    world.isolate(c)
+    world.add_on(a)
+    world.settle()
+
+    # Voter c has kept running, so it still says `ready`.
+    world.stop(a)
+    b = world.restart(b)
+    world.heal()
+    return world.run_until(b.says_ready, step=0.1) and b.shown.generation == 2
+
+
 # Distances.
 
 
@@ -682,6 +713,8 @@ SCRIPTS: list[Script] = [
     late_forwarding_token,
     count_names,
     bootstrapped_by_majority,
+    believe_emptied_voter,
+    believe_below_own_vote,
 ]
 SCRIPT_BY_MISTAKE = {script.__name__: script for script in SCRIPTS}
 # These scripts catch a second mistake.

@@ -31,6 +31,15 @@ class Event(NamedTuple):
     arguments: tuple
 
 
+class Header(NamedTuple):
+    """What every datagram says about its sender."""
+
+    name: int
+    shown: Stamp
+    time_left: float | None
+    says_ready: bool
+
+
 class World:
     """A cluster without faults. The names of voters are 0, 1, 2 and so on; those of followers are negative."""
 
@@ -161,27 +170,26 @@ class World:
     # The network.
 
     def send(self, sender: Process, name: int, kind: str, *arguments: Any) -> None:
-        """Sends a datagram to each process with this name. It also carries the sender's shown stamp and time left."""
-        shown = sender.shown
-        time_left = sender.countdown.time_left()
+        """Sends a datagram to each process with this name."""
+        header = Header(sender.name, sender.shown, sender.countdown.time_left(), sender.says_ready())
         for receiver in self.processes():
             if receiver.name != name:
                 continue
             for delay in self.delays(sender, receiver):
-                self.call_later(delay, self.deliver, receiver.address, sender.name, shown, time_left, kind, arguments)
+                self.call_later(delay, self.deliver, receiver.address, header, kind, arguments)
 
-    def deliver(
-        self, address: int, sender: int, shown: Stamp, time_left: float | None, kind: str, arguments: tuple
-    ) -> None:
+    def deliver(self, address: int, header: Header, kind: str, arguments: tuple) -> None:
         for receiver in self.processes():
             if receiver.address != address:
                 continue
             if self.bug != "datagram_without_stamp":
-                receiver.show(shown)
+                receiver.show(header.shown)
             if self.bug != "time_left_not_sent":
-                receiver.countdown.correct(shown, time_left)
+                receiver.countdown.correct(header.shown, header.time_left)
+            if isinstance(receiver, ServingVoter):
+                receiver.consider_confirmation(header.name, header.shown, header.says_ready)
             handler = getattr(receiver, "on_" + kind)
-            handler(sender, *arguments)
+            handler(header.name, *arguments)
 
     # Clients and their history.
 
@@ -451,6 +459,80 @@ class Storm(World):
         if newest.round > BOOTSTRAP_ROUND and len(surviving_seats) < self.majority:
             return Outcome.LOST_MAJORITY
         return Outcome.STUCK
+
+
+class BlackoutStorm(Storm):
+    """A storm in which all voters sometimes stop at once. A voter's disk has a stamp that it showed some time ago.
+
+    After each step it checks that no voter says `ready` with a stamp from before the last blackout's newest write.
+    """
+
+    mean_request_interval = 6  # Requests are rarer, so that a restarted voter often hears a peer before any round.
+    blackout_rate = 0.5  # the share of crashes that hit all voters
+    store_rate = 0.3  # the share of ticks at which a voter stores its shown stamp
+    wipe_rate = 0.2  # the share of disks that a blackout empties
+    fault_mixes = [["partition", "crash"], ["partition", "partition", "crash", "wipe"]]
+
+    def __init__(self, seed: int, bug: str | None = None) -> None:
+        self.stored_stamps: dict[int, Stamp] = {}  # by disk identity
+        self.agreed_before_blackout = INITIAL
+        self.was_ready_with_old_stamp = False
+        self.was_ready_after_blackout = False  # which shows that the check had something to judge
+        super().__init__(seed, bug)
+
+    def start_voter(self, name: int, disk: Record, address: int | None = None) -> ServingVoter:
+        voter = super().start_voter(name, disk, address)
+        voter.show(self.stored_stamps.get(voter.disk.identity, INITIAL))
+        return voter
+
+    def tick(self, process: Process) -> None:
+        super().tick(process)
+        if isinstance(process, Voter) and self.chance(self.store_rate):
+            self.stored_stamps[process.disk.identity] = process.shown
+        self.check_ready_voters()
+
+    def deliver(self, address: int, header: Header, kind: str, arguments: tuple) -> None:
+        super().deliver(address, header, kind, arguments)
+        self.check_ready_voters()
+
+    def check_ready_voters(self) -> None:
+        if self.agreed_before_blackout == INITIAL:
+            return
+        for voter in self.voters:
+            # No rule can help a voter whose disk and stamp are those of a new cluster.
+            looks_new = voter.shown == INITIAL and voter.disk.state.round <= BOOTSTRAP_ROUND
+            if voter.says_ready() and not looks_new:
+                self.was_ready_after_blackout = True
+                self.was_ready_with_old_stamp |= voter.shown < self.agreed_before_blackout
+
+    def crash(self, voter: ServingVoter) -> None:
+        if self.chance(self.blackout_rate):
+            self.black_out()
+        else:
+            super().crash(voter)
+
+    def black_out(self) -> None:
+        """All voters restart, some on an emptied disk. The followers keep running, with whatever stamp they have."""
+        self.agreed_before_blackout = self.shown
+        # The program believes only members that have answered its own ping, which no stopped process can do.
+        if self.bug != "believe_stopped_process":
+            self.queue = [event for event in self.queue if event.action != self.deliver]
+            heapq.heapify(self.queue)
+        for voter in list(self.voters):
+            restarted = self.restart(voter)
+            if self.chance(self.wipe_rate) and self.may_wipe(voter.name):
+                self.wipe(restarted)
+
+    def recover(self) -> Outcome:
+        """Ends the faults and the requests. Every voter must then get its confirmation without any client's help."""
+        self.end_faults()
+        deadline = self.now + 10 * self.takeover_cap_if_down
+        while not all(voter.says_ready() for voter in self.voters):
+            has_lost_disks = self.diagnose() != Outcome.STUCK
+            if has_lost_disks or self.now > deadline:
+                return self.diagnose()
+            self.run_for(self.recovery_step)
+        return Outcome.RECOVERED
 
 
 class TimedStorm(Storm):
