@@ -40,11 +40,11 @@ STORED_STAMP = Stamp(generation=7, value=5)
 class Scenario:
     """Feeds a judge with the responses of one node, which starts at time 0."""
 
-    def __init__(self, node_count, node):
+    def __init__(self, node_count, node, has_disks=False, has_size=True):
         self.node = node
-        self.truth = Truth(node_count, BOUNDS.spread, BOUNDS.handover)
+        self.truth = Truth(node_count, BOUNDS.spread, BOUNDS.handover, has_disks)
         self.report = Report(io.StringIO())
-        self.judge = Judge(self.truth, BOUNDS, self.report, ADDRESSES[:node_count])
+        self.judge = Judge(self.truth, BOUNDS, self.report, ADDRESSES[:node_count], has_size)
         self.start(node, now=0.0)
 
     @property
@@ -357,6 +357,48 @@ def test_the_time_to_become_ready_counts_from_the_end_of_a_partition(scenario):
 
     scenario.respond(now=26.0, readyz=503, members=[N2_ALIVE])
     assert scenario.violations == [Kind.UNREADY]
+
+
+# Restarts with a disk. n1 is alone.
+
+
+def restarted_after_a_write(has_size):
+    scenario = Scenario(node_count=2, node=N1, has_disks=True, has_size=has_size)
+    scenario.confirm_write(N1, STORED_STAMP, begun=1.0, ended=1.1)
+    scenario.truth.record_exit(N1)
+    scenario.start(N1, now=10.0)
+    return scenario
+
+
+@pytest.mark.parametrize("stamp, expected", [(STORED_STAMP, []), (INITIAL_STAMP, [Kind.LOST])])
+def test_a_node_with_a_disk_must_come_back_with_its_write(stamp, expected):
+    scenario = restarted_after_a_write(has_size=False)
+
+    scenario.judge.observe(scenario.judge.begin_request(N1, now=13.0), Observation(stamp), now=13.0)
+
+    assert scenario.violations == expected
+
+
+@pytest.mark.parametrize("has_size, expected", [(True, []), (False, [Kind.UNREADY, Kind.REFUSED])])
+def test_a_node_with_a_stored_write_may_wait_for_a_majority_only_if_it_has_a_size(has_size, expected):
+    scenario = restarted_after_a_write(has_size)
+
+    scenario.respond(now=15.9, readyz=503)
+    scenario.refuse_write(now=15.9)
+    assert scenario.violations == []
+
+    scenario.respond(now=16.1, readyz=503)
+    scenario.refuse_write(now=16.1)
+    assert scenario.violations == expected
+
+
+def test_a_node_without_a_value_may_wait_for_its_seeds_although_it_has_no_size():
+    scenario = Scenario(node_count=2, node=N1, has_disks=True, has_size=False)
+
+    scenario.refuse_read(now=20.0)
+    scenario.refuse_write(now=20.0)
+
+    assert scenario.violations == []
 
 
 # Refused writes.

@@ -77,9 +77,41 @@ def test_a_paused_container_stays_paused_when_it_is_told_to_read_its_keys(progra
         engine.down()
 
 
+def test_containers_get_only_their_address_and_their_seeds_by_default(tmp_path):
+    engine = DockerEngine(node_count=5, image="unum", directory=tmp_path, has_disks=True)
+
+    assert set(engine.environment(node=0)) == {"ADVERTISE_ADDR", "CLUSTER_ADDR"}
+
+
+@pytest.mark.alone
+def test_containers_with_the_defaults_pass_although_all_are_killed(program_image, chaos):
+    summary = chaos("--image", program_image, "--seconds", "30", "--seed", "1")
+
+    assert summary.verdict.startswith("OK: ")
+    assert "blackout" in summary.faults
+
+
+@pytest.fixture
+def forgetful_image(program_image):
+    """An image whose nodes keep the value in memory by default."""
+    name = "unum:forgetful"
+    run(f"docker build --tag {name} -", input=f"FROM {program_image}\nENV DATA_DIR=none\n")
+    yield name
+    run(f"docker rmi {name}")
+
+
+@pytest.mark.alone
+def test_an_image_that_loses_the_value_when_all_containers_are_killed_is_found(forgetful_image, chaos):
+    # So short a run has no fault but the one that kills all nodes.
+    summary = chaos("--image", forgetful_image, "--nodes", "3", "--seconds", "4", "--seed", "1", "--expect", "lost")
+
+    assert summary.faults == "Faults: 1 blackout."
+    assert summary.verdict.endswith("each node, still alone, holds what it acknowledged.")
+
+
 @pytest.mark.alone
 def test_containers_with_disks_and_keys_pass(program_image, chaos, leftover_network):
-    summary = chaos("--image", program_image, "--data", "--encrypted", "--seed", "145465507")
+    summary = chaos("--image", program_image, "--encrypted", "--seed", "145465507")
 
     assert summary.verdict.startswith("OK: ")
 
@@ -87,7 +119,7 @@ def test_containers_with_disks_and_keys_pass(program_image, chaos, leftover_netw
 @pytest.mark.slow
 def test_processes_without_disks_and_keys_pass(chaos):
     # With this seed a node is replaced, and its outgoing traffic is blocked before it has learnt the value.
-    summary = chaos("--engine", "netns", "--binary", PROGRAM, "--seed", "283663425")
+    summary = chaos("--engine", "netns", "--binary", PROGRAM, "--memory", "--seed", "283663425")
 
     assert summary.verdict.startswith("OK: ")
 
@@ -108,10 +140,10 @@ def test_a_planted_bug_is_found(chaos, patched, bug):
     source = bug.read_text()
     # Any other violation, such as a program that exits at once, would not show that the check for this bug works.
     expected_kind = re.search(r"// Violation: (\w+)", source).group(1)
-    # With this seed, all faults that the bugs need come early, so half the usual time is enough.
+    own_options = re.search(r"// Options: (.*)", source)
+    # With this seed and no disks, all faults that the bugs need come early, so half the usual time is enough.
     options = ["--engine", "netns", "--seconds", "30", "--seed", "1"]
-    for extra_options in re.findall(r"// Options: (.*)", source):
-        options += extra_options.split()
+    options += own_options.group(1).split() if own_options else ["--memory"]
     buggy_program = patched(bug)
 
     summary = chaos(*options, "--expect", expected_kind, "--binary", buggy_program)

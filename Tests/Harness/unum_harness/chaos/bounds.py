@@ -28,7 +28,9 @@ class Bounds:
     copies_per_peer: float = 1.2
     # How long a running node may fail to respond.
     response: float = 5.0
-    # How long a node that reaches a majority may be unready.
+    # How long a starting node asks the others for the value, before it serves the one on its disk.
+    asking: float = 3.0
+    # How long a node may be unready if it reaches a majority, or has a value on its disk and no size.
     ready: float = 6.0
     # The time until the peers of a stopped node hold its last write, which it hands over before it exits. A longer
     # bound would find fewer lost writes, because a loss is excused if a peer fails within the bound.

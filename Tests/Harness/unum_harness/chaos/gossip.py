@@ -1,5 +1,5 @@
 """A run without voters: it injects faults while clients read and write, heals, checks, and restarts all nodes.
-It ends with a write across a partition, which all nodes must hold.
+It ends with a write across a partition, which all nodes must hold, and with disks also keep when all are killed.
 
 A *watch* is a process of `unum watch`. A *watcher* is a thread of this script that follows a node's event stream, and
 now and then *hops* to another node.
@@ -27,7 +27,7 @@ class GossipRun(Run):
     def __init__(self, engine: Engine, seed: int, seconds: int, bounds: Bounds) -> None:
         super().__init__(engine, seed, seconds, bounds)
         self.steps = self._make_plan()
-        self.judge = Judge(self.truth, bounds, self.report)
+        self.judge = Judge(self.truth, bounds, self.report, has_size=not engine.uses_defaults)
         self.causal_client = CausalClient(engine, self.judge, seed)
         self.observer = Observer(engine, self.judge, seed)
         self.observer.add_writer(self.causal_client.read_or_write)
@@ -53,8 +53,7 @@ class GossipRun(Run):
             self.observer.stop()
         if not self.report.violations:
             self._await_watches()
-            if not self.engine.has_disks:
-                self._check_watches_go_back()
+            self._check_kill_of_all_nodes()
         self._check_watches_still_run()
 
     def check_coverage(self) -> None:
@@ -117,7 +116,7 @@ class GossipRun(Run):
             return all(self._hold_at_least([node], required[node]) for node in self.nodes)
 
         description = "each node, still alone, holds what it acknowledged"
-        self._await(description, all_have_recovered, self.bounds.response, kind=Kind.LOST)
+        self._await(description, all_have_recovered, self.bounds.asking + self.bounds.response, kind=Kind.LOST)
 
     def _reconnect_after_blackout(self) -> None:
         for node in self.nodes:
@@ -212,16 +211,18 @@ class GossipRun(Run):
         description = f"all nodes hold {last.parts}, the last write, which {node_name(cut_off)} took while cut off"
         self._await(description, lambda: self._common_stamp() == last, self.bounds.spread, kind=Kind.LOST)
 
-    def _check_watches_go_back(self) -> None:
-        """Makes a cluster without disks lose its value. The watches must follow it back to the initial value.
+    def _check_kill_of_all_nodes(self) -> None:
+        """Kills all nodes, and starts them together. They must keep their stamp, or without disks start over.
 
-        Other faults do not check this, because later writes soon overtake a lost stamp.
+        The watches must follow, even back to the initial value. Other faults do not check that, because later writes
+        soon overtake a lost stamp.
         """
+        expected = max(self.truth.acknowledged) if self.engine.has_disks else INITIAL_STAMP
         self.faults.kill(*self.nodes)
         for node in self.nodes:
             self.faults.start(node)
-        description = f"all nodes were killed, and start over with {INITIAL_STAMP.parts}"
-        self._await(description, lambda: self._common_stamp() == INITIAL_STAMP, self.bounds.start)
+        description = f"all nodes were killed, and come back with {expected.parts}"
+        self._await(description, lambda: self._common_stamp() == expected, self.bounds.start, kind=Kind.LOST)
         self._await_watches()
 
     # Queries.

@@ -113,8 +113,12 @@ class WrittenValues:
 class Judge:
     """All observations of one node must come from the same thread."""
 
-    def __init__(self, truth: Truth, bounds: Bounds, report: Report, member_addresses: Sequence[str] = ()) -> None:
+    def __init__(
+        self, truth: Truth, bounds: Bounds, report: Report, member_addresses: Sequence[str] = (), has_size: bool = True
+    ) -> None:
         self.truth = truth
+        # Whether the nodes know the cluster's size.
+        self.has_size = has_size
         self.bounds = bounds
         self.report = report
         # Each node's address, as the member lists show it.
@@ -186,8 +190,15 @@ class Judge:
         state = self.truth.state(node)
         was_ready = state.started_at <= self._became_ready_at[node] <= now
         always_had_quorum = state.quorum_since <= state.started_at
-        had_time_to_join = state.quorum_since <= now - self.bounds.ready
+        had_time_to_join = self._could_join_since(node) <= now - self.bounds.ready
         return not (was_ready or always_had_quorum or had_time_to_join)
+
+    def _could_join_since(self, node: int) -> float:
+        """Since when nothing has kept the process from becoming ready. With a value and no size, it needs no peer."""
+        state = self.truth.state(node)
+        if state.is_up and not self.has_size and self.truth.has_stored_write(node):
+            return min(state.since, state.quorum_since)
+        return state.quorum_since
 
     # Events.
 
@@ -258,7 +269,7 @@ class Judge:
             self._tolerance.report_once(Kind.UNREADY, text, key=(request.node, "livez", request.state.epoch))
 
     def _check_readiness(self, request: Request, health: Health, now: float) -> None:
-        """A process must become ready soon after it reaches a majority. Later it may be unready briefly and rarely."""
+        """A process must become ready soon after it can join. Later it may be unready briefly and rarely."""
         node = request.node
         state = request.state
         text = f"{request.node_name} is {state}, and /readyz answers {health.readyz_status}: {health.readyz_text}"
@@ -272,10 +283,10 @@ class Judge:
             self._became_ready_at[node] = now
         else:
             # Use the current state, because a peer's fault may have ended the quorum since the request.
-            seconds_with_quorum = now - self.truth.state(node).quorum_since
-            if seconds_with_quorum >= self.bounds.ready:
+            waited = now - self._could_join_since(node)
+            if waited >= self.bounds.ready:
                 key = (node, "start", state.started_at)
-                self._tolerance.report_once(Kind.UNREADY, f"{text} ({seconds_with_quorum:.1f} s)", key)
+                self._tolerance.report_once(Kind.UNREADY, f"{text} ({waited:.1f} s)", key)
 
     def _check_members(self, request: Request, members: Sequence[Member], now: float) -> None:
         listed_statuses: dict[int, str] = {}

@@ -233,6 +233,10 @@ class Truth:
             self._propagate(now)
             return self._lower_bounds[node].at(now)
 
+    def has_stored_write(self, node: int) -> bool:
+        with self._lock:
+            return node in self._stored
+
     def greatest_required(self, now: float) -> Stamp | None:
         """The greatest lower bound of any node."""
         with self._lock:

@@ -152,19 +152,28 @@ class Engine(abc.ABC):
         """Each node's address, as the member lists show it."""
         return [f"{self.gossip_ip(node)}:{UDP_PORT}" for node in range(self.node_count)]
 
+    @property
+    def uses_defaults(self) -> bool:
+        """Whether the nodes get only their address and their seeds. Then they have no size, and await no majority."""
+        return self.has_disks and not self.is_encrypted and not self.voter_count
+
     def environment(self, node: int) -> dict[str, str]:
+        """The variables that a user gives to the image, which has a name for the node and a data directory."""
         seeds = range(min(SEED_COUNT, self.node_count))
         variables = {
-            "NODE_NAME": node_name(node),
             "ADVERTISE_ADDR": self.gossip_ip(node),
             "CLUSTER_ADDR": ",".join(self.gossip_ip(seed) for seed in seeds),
+        }
+        if self.uses_defaults:
+            return variables
+        variables |= {
             "CLUSTER_NAME": "chaos",
             "CLUSTER_SIZE": str(self.node_count),
             "LOG_LEVEL": "debug",
             "DRAIN_SECONDS": str(DRAIN_SECONDS),
         }
-        if self.has_disks:
-            variables["DATA_DIR"] = self.data_directory(node)
+        if not self.has_disks:
+            variables["DATA_DIR"] = ""
         if self.is_encrypted:
             variables["KEY_FILE"] = f"{self.key_directory(node)}/{KEY_FILE_NAME}"
         if self.voter_count:

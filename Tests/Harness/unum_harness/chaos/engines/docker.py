@@ -69,9 +69,6 @@ class DockerEngine(Engine):
         if clock.library():
             self._write_clock_files(node, skew_seconds=0)
             options += self._clock_options(node)
-        if self.has_disks:
-            # An anonymous volume lasts as long as its container, across restarts.
-            options.append(f"--volume={self.data_directory(node)}")
         if self.is_encrypted:
             # Mount the directory, not the file: the file gets replaced, and a container would keep the old one.
             keys = self.path(node, "keys")
@@ -146,6 +143,7 @@ class DockerEngine(Engine):
         return output_of("logs", self.watches[name].name)
 
     def data_directory(self, node: int) -> str:
+        # The image's unnamed volume lasts as long as its container, across restarts.
         return "/data"
 
     def key_directory(self, node: int) -> str:

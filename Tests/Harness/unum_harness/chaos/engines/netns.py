@@ -45,7 +45,8 @@ class NetnsEngine(Engine):
             self.hosts.append(host)
         self.client_host = self.network.join("10.78.0.1/24", bridge="client")
         for node, host in enumerate(self.hosts):
-            variables: dict[str, Any] = self.environment(node)
+            # As in the image, DATA_DIR names a directory unless the node's own variables override it.
+            variables: dict[str, Any] = {"DATA_DIR": self.data_directory(node), **self.environment(node)}
             self.nodes.append(Node(host, name=node_name(node), port=HTTP_PORT, program=self.binary, **variables))
             self.start(node)
 
