@@ -34,15 +34,13 @@ x-node: &node
   image: unum
   # `node1` builds the image. No registry has it, so each attempt to pull it would print an error.
   pull_policy: never
-  environment: &environment
-    # Only different names keep two clusters apart, so give each its own.
+  environment:
+    # Clusters of one name merge when they meet, so give each its own.
     CLUSTER_NAME: ${CLUSTER_NAME:-demo}
     CLUSTER_ADDR: node1,node2,node3
     # Five, plus those of `more`. A majority is more than half of this. A node that starts waits until it has
     # met a majority, so no node may wait for another one's health (`depends_on`).
     CLUSTER_SIZE: ${CLUSTER_SIZE:-5}
-    # Each node has a volume of its own there, so the value outlives the containers and a power cut.
-    DATA_DIR: /data
   healthcheck:
     # Unlike the image's check, this one tests readiness, so that `up --wait` waits for the cluster.
     test: [CMD, unum, health]
@@ -52,6 +50,7 @@ x-node: &node
     start_period: 10s
     retries: 2
 
+# Each of the five has a named volume, so the value outlives the containers.
 services:
   node1:
     <<: *node
@@ -79,13 +78,10 @@ services:
     hostname: node5
     ports: ["127.0.0.1:8084:8080"]
     volumes: ["node5:/data"]
-  # As many more as you like; each is named after its container's ID. They keep the value in memory only, because
-  # containers of one service share its volumes, and no two nodes can share a directory.
+  # As many more as you like; each is named after its container's ID. Each keeps the value in the image's unnamed
+  # volume, because containers of one service would share a named one, and no two nodes can share a directory.
   more:
     <<: *node
-    environment:
-      <<: *environment
-      DATA_DIR: ""
     scale: 0
   prometheus:
     <<: *limited

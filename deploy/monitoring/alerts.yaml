@@ -1,7 +1,7 @@
 # Alerts for Prometheus. `alerts_test.yaml` shows for each when it fires, and that it clears.
 #
-# Each alert waits longer than a self-healing fault lasts: a node starts within four seconds, and a death is known after
-# two.
+# Each alert waits longer than a self-healing fault lasts: a node starts within a few seconds, and a death is known
+# after two.
 #
 # Alerts that compare nodes take the name of their cluster from `unum_cluster_info`. Clusters of one name are kept apart
 # by the targets' labels `job`, `namespace` and `cluster` (of Kubernetes), where they have them.

@@ -69,7 +69,7 @@ def start_container():
     yield start
     for container in containers:
         print(run(f"docker logs {container} 2>&1"))
-        run(f"docker rm --force {container}")
+        run(f"docker rm --force --volumes {container}")
 
 
 def test_the_image_is_small_unprivileged_and_labelled():
@@ -179,7 +179,7 @@ def test_the_guides_swarm_keeps_the_value_when_all_tasks_are_replaced(swarm, sta
         """Starts the service. Returns two containers without disks, which stand in for the other hosts' tasks."""
         run(create_service, timeout=180)
         variables = " ".join(re.findall(r"-e \S+", create_service))
-        stand_ins = [start_container(f"--network unum {variables} -e DATA_DIR=") for _ in range(2)]
+        stand_ins = [start_container(f"--network unum {variables} -e DATA_DIR=none") for _ in range(2)]
         until(lambda: run_swarm_client("status").returncode == 0, timeout=90)
         return stand_ins
 
@@ -233,7 +233,7 @@ def test_compose_keeps_the_value_when_all_containers_are_killed_and_replaced_by_
 
     compose("kill")
     compose("down")
-    # The service `more` adds three nodes without disks to the five.
+    # The service `more` adds three nodes with empty disks to the five.
     compose("up --detach --wait --wait-timeout 120 --scale more=3", CLUSTER_SIZE="8")
 
     await_members(NODES, count=8)

@@ -291,7 +291,7 @@ def test_no_write_is_lost_when_all_pods_are_deleted_behind_a_name_server_that_ca
 
 @nightly
 def test_the_clients_notice_that_pods_without_disks_lose_the_value(namespace):
-    patch_pods(namespace, containers=[{"name": "unum", "env": [{"name": "DATA_DIR", "value": ""}]}])
+    patch_pods(namespace, containers=[{"name": "unum", "env": [{"name": "DATA_DIR", "value": "none"}]}])
     namespace.follow(DEPLOY)
 
     # This shows that the clients of the other tests would notice a lost value.

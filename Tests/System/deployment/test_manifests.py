@@ -13,6 +13,7 @@ import shutil
 import pytest
 import yaml
 
+from unum_harness.client import Client
 from unum_harness.cluster import is_formed
 from unum_harness.commands import require_tool, run
 from unum_harness.documents import code_samples
@@ -25,6 +26,8 @@ UNCHANGED = "resources: [../base]"
 ENCRYPTED = (DEPLOY / "kubernetes/encrypted/kustomization.yaml").read_text()
 VOTERS = (DEPLOY / "kubernetes/voters/kustomization.yaml").read_text()
 TLS = (DEPLOY / "kubernetes/tls/kustomization.yaml").read_text()
+# Where the image keeps the value, unless a manifest says otherwise.
+(IMAGE_DATA_DIRECTORY,) = re.findall(r"(?m)^ENV DATA_DIR=(.*)", (ROOT / "Dockerfile").read_text())
 # How long a node takes to leave once it has drained.
 LEAVING_SECONDS = 5
 # A cache in the machine's own network, and servers outside the cluster.
@@ -54,9 +57,9 @@ class Manifests:
         return by_name[name]
 
     def environment(self, pod_name, pod_ip):
-        """A pod's variables as the kubelet fills them in. `$(NAME)` may refer only to an earlier variable."""
+        """A pod's variables as the kubelet adds them to the image's. `$(NAME)` may refer only to an earlier one."""
         fields = {"metadata.name": pod_name, "metadata.namespace": "a-namespace", "status.podIP": pod_ip}
-        environment = {}
+        environment = {"DATA_DIR": IMAGE_DATA_DIRECTORY}
         for name, value in self.variables.items():
             if value in fields:
                 environment[name] = fields[value]
@@ -134,7 +137,7 @@ def test_the_policy_opens_each_port_of_a_node_by_its_number(build, overlay):
 
 
 def test_a_node_can_write_to_its_disk_and_nothing_else(base):
-    assert base.mount_paths == {"data": base.variables["DATA_DIR"]}
+    assert base.mount_paths == {"data": base.environment("unum-0", "10.0.0.1")["DATA_DIR"]}
     assert base.container["securityContext"]["readOnlyRootFilesystem"] is True
 
 
@@ -218,7 +221,7 @@ def start_pod(host, address, manifests, cluster_size):
     mounts = {name: root / path.lstrip("/") for name, path in manifests.mount_paths.items()}
     for directory in mounts.values():
         directory.mkdir(parents=True)
-    for volume in manifests.pod["volumes"]:
+    for volume in manifests.pod.get("volumes", []):
         secret = manifests.find("Secret", volume["secret"]["secretName"])
         mount_secret(secret, mounts[volume["name"]], mode=volume["secret"]["defaultMode"])
 
@@ -248,6 +251,18 @@ def test_two_pods_with_a_key_form_a_cluster_over_ipv6(network, build):
     assert "cluster a-namespace," in pod.log()
     # `unum health` finds the node with nothing but the pod's variables.
     run([*pod.host.nsenter, PROGRAM, "health"], env=pod.variables | {"PATH": "/usr/bin"})
+
+
+def test_a_pod_without_secrets_serves_pods_of_any_address_range(network, base):
+    # Many networks give each pod an address without a subnet. These two are public.
+    host = network.host("198.51.100.1/32")
+    client = network.host("203.0.113.1/32")
+    for each in host, client:
+        each.run("ip route add default dev eth0")
+    host.set_names({base.variables["CLUSTER_ADDR"]: ["198.51.100.1"]})
+    start_pod(host, "198.51.100.1", base, cluster_size=1)
+
+    until(lambda: Client(("198.51.100.1", 8080), client.socket).try_ask("GET /get").successful_text == "42")
 
 
 # Compose
@@ -304,8 +319,12 @@ def test_each_single_compose_node_has_a_volume_for_its_data():
     for node in single_nodes:
         (volume,) = node["volumes"]
         _name, mount_path = volume.split(":")
-        assert mount_path.startswith("/")
-        assert mount_path == node["environment"]["DATA_DIR"]
+        assert mount_path == IMAGE_DATA_DIRECTORY
+
+
+def test_every_compose_node_stores_where_the_image_does():
+    for node in NODES.values():
+        assert "DATA_DIR" not in node["environment"]
 
 
 def test_no_two_compose_nodes_share_a_volume():
@@ -316,7 +335,6 @@ def test_no_two_compose_nodes_share_a_volume():
     scaled_nodes = [node for node in NODES.values() if "scale" in node]
     for node in scaled_nodes:
         assert not node.get("volumes")
-        assert not node["environment"]["DATA_DIR"]
 
 
 def test_the_encrypted_compose_file_covers_every_node():

@@ -96,7 +96,8 @@ spec:
             - name: CLUSTER_SIZE
               value: "5"
             # A new pod may get the address of one that is gone. When a node tries a lost member's address and finds a
-            # node of another cluster there, only different names keep the two clusters from merging.
+            # node of another cluster there, only different names keep the two clusters from merging. The identity of
+            # a cluster without a name would not: it comes from the seeds, which are the same in every namespace.
             - name: CLUSTER_NAME
               value: $(POD_NAMESPACE)
             # A node answers browsers only for host names that it knows, and treats some other programs as browsers
@@ -104,8 +105,10 @@ spec:
             # because it may be somebody's domain.
             - name: ALLOWED_HOSTS
               value: "unum,unum.$(POD_NAMESPACE).svc,unum.$(POD_NAMESPACE).svc.cluster.local"
-            - name: DATA_DIR
-              value: /data
+            # Without secrets, a node serves only nearby addresses, and a cluster's pods may have any. The
+            # NetworkPolicy decides who reaches the node.
+            - name: TRUSTED_NETWORKS
+              value: any
             # Both families: a pod's address may be of either.
             - name: BIND_ADDR
               value: "[::]:7946"
@@ -115,6 +118,7 @@ spec:
             # it answers them, while /readyz says no. With fewer, clients see refused connections during an update.
             - name: DRAIN_SECONDS
               value: "5"
+          # The image keeps the value in /data.
           volumeMounts:
             - name: data
               mountPath: /data
