@@ -24,6 +24,8 @@ spec:
       labels: *labels
     spec:
       enableServiceLinks: false
+      volumes:
+        - {name: unum, emptyDir: {}}
       containers:
         # Your application goes here.
         - name: shop
@@ -33,6 +35,9 @@ spec:
           image: unum:0.2.0
           imagePullPolicy: IfNotPresent
           args: [--cluster, shop, --join, shop-peers, --initial, "0"]
+          # The value outlasts a restart of the container.
+          volumeMounts:
+            - {name: unum, mountPath: /data}
           # A pod is ready only while all of its containers are.
           readinessProbe:
             httpGet: {path: /check/0, port: 8080}
