@@ -24,18 +24,6 @@ def test_the_readmes_swift_code_comes_from_the_example():
     assert shown <= set(example.splitlines())
 
 
-def test_each_embedded_node_with_seeds_has_a_size():
-    """Without a size, a node that reaches no seed becomes ready with the initial value."""
-    calls_with_seeds = []
-    for pattern in "*.md", "Sources/**/*.md", "deploy/docs/*.md", "deploy/examples/Sources/*.swift":
-        for path in ROOT.glob(pattern):
-            calls_with_seeds += re.findall(r"\(\s*seeds: [^)]*\)", path.read_text())
-
-    assert calls_with_seeds
-    for call in calls_with_seeds:
-        assert "size: " in call
-
-
 def test_the_recipes_for_embedding_come_from_the_swift_tests():
     article = (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text()
     # The recipes start at this heading.
@@ -53,12 +41,11 @@ def test_the_recipes_for_embedding_come_from_the_swift_tests():
 def test_the_example_and_the_program_see_each_others_writes(loopback, tmp_path):
     require_tool("swift")
     run("swift build --package-path deploy/examples --scratch-path .build-example", timeout=None)
-    node = loopback.start("--cluster", "demo").await_writable()
+    node = loopback.start(without_size=True).await_writable()
     node.ask("POST /set/7")
 
     # The example joins, prints the value, writes 5, and then prints each change.
-    cluster_size = 2
-    command = [ROOT / ".build-example/debug/example", cluster_size, node.address]
+    command = [ROOT / ".build-example/debug/example", tmp_path / "example", node.address]
     example = loopback.spawn(command, log=tmp_path / "example.log")
     until(lambda: "The value is 7\n" in example.output() and "2 of 2 members hold 5\n" in example.output())
     assert node.value() == "5"

@@ -1,16 +1,16 @@
-// An application with a node inside: `example SIZE SEED…` joins the cluster "demo", writes 5, and logs each value until
-// Ctrl-C. SIZE is the number of nodes, including this one.
+// An application with a node inside: `example DIRECTORY SEED…` joins the seeds' cluster, writes 5, and logs each value
+// until Ctrl-C. The node keeps the value in DIRECTORY.
 
 import Logging
 import ServiceLifecycle
 import Unum
 
 let arguments = CommandLine.arguments.dropFirst()
-guard let sizeText = arguments.first, let size = Int(sizeText) else { fatalError("Usage: example SIZE SEED…") }
+guard let directory = arguments.first else { fatalError("Usage: example DIRECTORY SEED…") }
 let seeds = Array(arguments.dropFirst())
 
 let logger = Logger(label: "example")
-let node = UnumNode(configuration: .init(seeds: seeds, size: size, cluster: "demo", bind: "0.0.0.0:0"), logger: logger)
+let node = UnumNode(configuration: .init(seeds: seeds, bind: "0.0.0.0:0", dataDirectory: directory), logger: logger)
 let services = ServiceGroup(services: [node], gracefulShutdownSignals: [.sigint, .sigterm], logger: logger)
 async let running: Void = services.run()
 
