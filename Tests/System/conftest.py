@@ -102,7 +102,7 @@ def program_image(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempP
     files.mkdir()
     import_program_and_libraries = f"""
         install -D {PROGRAM} usr/bin/unum
-        install --directory --owner 10001 data
+        install --directory --owner 10001 --mode 1777 data
         ldd {PROGRAM} | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory .
         tar -c -C .. image | docker import - unum:debug-files
         rm -r ./*
