@@ -12,7 +12,7 @@ package enum DropReason: String, CaseIterable, Sendable {
   case version = "version"
   /// The datagram has an unknown kind or flag that is marked as critical (see "Room to grow" in `Wire`).
   case unsupported = "unsupported"
-  /// The header names another cluster.
+  /// The header names another cluster, or the sender holds another cluster's value (see `IdentityKeeper`).
   case cluster = "cluster"
   /// The datagram is encrypted with a key that we do not have.
   case encrypted = "encrypted"
@@ -41,6 +41,8 @@ package enum DropReason: String, CaseIterable, Sendable {
   case replayed = "replayed"
   /// The datagram waited too long in the socket's queue (see `LoadShedder`).
   case stale = "stale"
+  /// The datagram is not encrypted, and comes from an address that is not nearby.
+  case distant = "distant"
 }
 
 extension DropReason {
@@ -66,6 +68,7 @@ extension DropReason {
     case .forged: 16
     case .replayed: 17
     case .stale: 18
+    case .distant: 19
     }
   }
 }

@@ -47,7 +47,8 @@ package struct OutcomeCounts: Equatable, Sendable {
     case .notApplied: notApplied += 1
     case .unknown: unknown += 1
     // These results never come from the voters.
-    case .copied, .notAgreed, .aboveCeiling, .noVoters, .noSize, .overloaded, .notReady, .notStored: break
+    case .copied, .notAgreed, .otherCluster, .aboveCeiling, .noVoters, .noSize, .overloaded, .notReady, .notStored:
+      break
     }
   }
 }

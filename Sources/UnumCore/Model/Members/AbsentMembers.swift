@@ -64,9 +64,7 @@ struct AbsentMembers: Sendable {
 
   /// Who is missing: the absent members, and then the other members that are listed as dead and were not replaced.
   func missing(from members: Membership, size: Int?) -> MissingNodes {
-    let namesakes = Namesakes(in: members)
-    var dead = (0..<members.count).filter { members[$0].state == .dead && !namesakes.haveReplaced(members[$0]) }
-    dead.sort { members[$0].since > members[$1].since }
+    let dead = members.unreplacedDead.sorted { members[$0].since > members[$1].since }
     let deadNames = dead.map { members[$0].name }
     let leftNames = (0..<members.count).filter { members[$0].state == .left }.map { members[$0].name }
     let names = unreplaced(in: members).map(\.name) + deadNames

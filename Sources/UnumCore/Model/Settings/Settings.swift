@@ -32,7 +32,9 @@ package struct Identity: Equatable, Sendable {
 /// The protocol's settings.
 package struct Settings: Equatable, Sendable {
   /// The cluster's name. Nodes with different cluster names ignore each other.
-  package var cluster = "unum"
+  package var cluster = Settings.defaultCluster
+  /// The name of a cluster that nobody has named. It tells no clusters apart (see `IdentityKeeper`).
+  package static let defaultCluster = "unum"
 
   /// How many nodes the cluster should have (`--size`). It defines a majority, and no node can infer it.
   package var size: Int?
@@ -57,7 +59,7 @@ package struct Settings: Equatable, Sendable {
   /// see an outage at a node that does not vote.
   package var quorumWindow: Duration = .seconds(4)
 
-  /// The seeds as configured, in order; only their count matters here. Their addresses arrive as `Event.resolved`.
+  /// The seeds as configured, in order. Their addresses arrive as `Event.resolved`.
   package var seeds: [String] = []
 
   /// Which addresses our socket can send to.
@@ -241,7 +243,7 @@ package struct Settings: Equatable, Sendable {
   /// second, so a restarted node learns the value before it serves. A longer wait would delay the start of a node that
   /// really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
-  /// Whether to become ready without a majority once the timeouts above have passed (`--alone`). This risks losing the
+  /// Whether to become ready once the timeouts above have passed, whoever is missing (`--alone`). This risks losing the
   /// value.
   package var startsAlone = false
   /// Whether this node has a disk. Then its own writes are visible and confirmed only once they are on the disk.

@@ -69,6 +69,12 @@ struct Voter: Equatable, Sendable {
   /// Whether our disk has had our seat, and would still have it after a restart.
   var hasHeldSeat: Bool { wasSeated && hasSyncedState }
 
+  /// Whether a poll or a round has shown us a committed state since our start. `wantsRound` sees to it that one does.
+  var hasLearntState: Bool { !submitter.committed.isBlank }
+
+  /// The stamp that we have last voted for.
+  var votedStamp: Stamp { acceptor.record.state.stamp }
+
   /// Whether we have any evidence that the voters have finished the bootstrap.
   func isBootstrapped(_ activeVoters: ActiveVoters, shown: Stamp) -> Bool {
     latestState.isPastBootstrap || shown > activeVoters.voters.initial || monitor.hasSeenBootstrapped

@@ -36,6 +36,26 @@ struct SeedAddresses: Sendable {
 
   func contains(_ address: Address) -> Bool { index(of: address) != nil }
 
+  /// Whether one of the addresses has this IP address, with whichever port.
+  func containsHost(of address: Address) -> Bool {
+    let host = address.with(port: 0)
+    let index = BinarySearch.first(below: entries.count) { entries[$0].address >= host }
+    return index < entries.count && entries[index].address.with(port: 0) == host
+  }
+
+  /// Whether the name does not resolve, or an address leads to no active member.
+  ///
+  /// A loopback address with our own port is this node: many systems resolve their own name to one, at which a node
+  /// that is bound to another address cannot answer. But nodes that are on loopback themselves may share a port.
+  func isSilent(_ context: Context) -> Bool {
+    let local = context.localAddress
+    return entries.isEmpty
+      || entries.contains { entry in
+        let isThisNode = entry.address.isLoopback && !local.isLoopback && entry.address.port == local.port
+        return !isThisNode && !entry.leadsToActiveMember(context)
+      }
+  }
+
   /// Whether a look-up has ended, with or without addresses.
   var hasBeenLookedUp: Bool { !entries.isEmpty || failures > 0 }
 

@@ -15,7 +15,8 @@ struct CopyCount {
     var lifespan: Lifespan
   }
 
-  /// The configured size or the number of active members, whichever is greater.
+  /// The configured size or the number of active members, whichever is greater. Without a size, the active members and
+  /// the dead ones that were not replaced, because those may be serving another value.
   private let memberCount: Int
   /// `Int.max`, which no count reaches, if the cluster has neither a size nor voters.
   private let majority: Int
@@ -41,7 +42,8 @@ struct CopyCount {
     self.disks = disks
     configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
-    memberCount = max(configuredSize, context.members.activeCount)
+    let deadCount = context.settings.size == nil ? context.members.unreplacedDead.count : 0
+    memberCount = max(configuredSize, context.members.activeCount + deadCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     if !needsVotersDisks, let voters = context.settings.voters { votersCountedInMemory = voters.names }
     if let onOwnDisk, !votersCountedInMemory.contains(context.identity.name) {

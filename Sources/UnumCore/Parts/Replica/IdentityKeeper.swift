@@ -1,0 +1,137 @@
+// Keeps the values of different clusters apart, also if nobody has named them. Otherwise a reused address, or the
+// leftover of a trial, would replace a cluster's value. A node is *written* once it holds a stamp above generation 0.
+//
+// The identity. A cluster with the default name and no voters has one. New nodes propose identities and agree on the
+// least, and a node that is not written takes that of a written one. Two written nodes with different identities refuse
+// each other. A node that was written before it could agree with anybody has none, and merges with anybody.
+//
+// The mark. A stamp that was written alone (see `Provenance`) replaces no written stamp, whatever the cluster's name:
+// its holder and the holder of an earlier write refuse each other. A later write has no mark, and ends that.
+//
+// Rejected: a random identity, which splits a cluster for good when its first node is emptied; and marking the node
+// rather than its stamp, which lets an empty neighbour carry the value in.
+
+struct IdentityKeeper: Sendable {
+  /// What to do with another node's datagram or post.
+  enum Verdict {
+    case admit
+    /// The sender may be another cluster's, and our seeds may still bring us the value of ours.
+    case ignore
+    case refuse
+  }
+
+  /// Zero for none.
+  private var identity: UInt32
+  private var storedIdentity: UInt32
+  /// The last generation of the stamp that was written alone, so that the mark covers its timer's end too.
+  private var markedGeneration: UInt64?
+  /// Until when an unwritten node takes another identity only from a seed.
+  private var awaitsSeedUntil: Instant
+  private var nextReportAt: Instant
+  private let usesIdentity: Bool
+
+  /// Set in the proposal of a node with seeds, so that a node without seeds ranks first.
+  private static let seededBit: UInt32 = 1 << 31
+  /// A lost member's address is contacted for ever, so more reports would fill the log.
+  private static let reportInterval: Duration = .seconds(60)
+
+  init(_ stored: Provenance, of restored: Stamp, _ context: Context) {
+    let settings = context.settings
+    usesIdentity = settings.cluster == Settings.defaultCluster && settings.voters == nil
+    storedIdentity = stored.identity
+    let isNew = stored.identity == 0 && restored.generation == 0 && !settings.startsAlone
+    identity = usesIdentity && isNew ? IdentityKeeper.proposal(context) : stored.identity
+    if stored.isWrittenAlone { markedGeneration = restored.lastGeneration }
+    awaitsSeedUntil = settings.seeds.isEmpty ? context.time : context.time + settings.joinTimeout
+    nextReportAt = context.time
+  }
+
+  /// A hash of the seeds, or of our address if there are none. So emptied nodes found the same cluster again.
+  private static func proposal(_ context: Context) -> UInt32 {
+    let seeds = context.settings.seeds
+    let text = seeds.isEmpty ? context.localAddress.description : seeds.sorted().joined(separator: ",")
+    let hash = max(UInt32(truncatingIfNeeded: Hash.of(text)) & ~seededBit, 1)
+    return seeds.isEmpty ? hash : hash | seededBit
+  }
+
+  /// What we send and store beside this stamp of ours.
+  func provenance(of stamp: Stamp) -> Provenance {
+    Provenance(identity: identity, isWrittenAlone: stamp.lastGeneration == markedGeneration)
+  }
+
+  // MARK: Whom to admit
+
+  /// Judges a datagram, and counts and reports a refusal.
+  /// - Parameters:
+  ///   - target: the address of the request that the datagram responds to, if it does.
+  ///   - isExpected: whether the node at an address is a seed, or no seed is left to answer.
+  mutating func judge(
+    _ message: Message, inResponseTo target: Address?, holding ours: Stamp, isExpected: (Address) -> Bool,
+    _ context: Context, into outbox: inout Outbox
+  ) -> Verdict {
+    let peer = target ?? message.sender.address
+    let verdict = judge(message.stamp, message.provenance, isWritten: message.isWritten, holding: ours, context)
+    if verdict == .refuse {
+      outbox.counters.drop(.cluster)
+      reportRefusal(of: peer, context, into: &outbox)
+      return verdict
+    }
+    guard context.time < awaitsSeedUntil, isExpected(peer) else { return verdict }
+    // A seed that withholds its stamp has not brought us the value yet.
+    if target != nil, !message.withholdsStamp { awaitsSeedUntil = context.time }
+    return .admit
+  }
+
+  /// Judges the holder of a stamp. A written holder may have withheld its stamp.
+  func judge(_ theirs: Stamp, _ other: Provenance, isWritten: Bool, holding ours: Stamp, _ context: Context) -> Verdict
+  {
+    guard isWritten else { return .admit }
+    let hasOtherIdentity = identity != 0 && other.identity != 0 && other.identity != identity
+    guard ours.generation > 0 else { return hasOtherIdentity && context.time < awaitsSeedUntil ? .ignore : .admit }
+    let wouldIntrudeHere = other.isWrittenAlone && theirs.lastGeneration > ours.lastGeneration
+    let wouldIntrudeThere =
+      ours.lastGeneration == markedGeneration && theirs.generation > 0 && ours.lastGeneration > theirs.lastGeneration
+    return hasOtherIdentity || wouldIntrudeHere || wouldIntrudeThere ? .refuse : .admit
+  }
+
+  /// Reports that we and the node at this address refuse each other.
+  mutating func reportRefusal(of peer: Address, _ context: Context, into outbox: inout Outbox) {
+    guard nextReportAt <= context.time else { return }
+    nextReportAt = context.time + IdentityKeeper.reportInterval
+    outbox.report(.peerRefused(peer))
+  }
+
+  // MARK: Taking an identity
+
+  /// Learns from an admitted datagram, before its stamp is merged.
+  /// - Parameter isAuthoritative: whether our own wait for the cluster's value is over.
+  mutating func meet(_ message: Message, holding ours: Stamp, isAuthoritative: Bool) {
+    let other = message.provenance
+    if message.isWritten { return meet(writtenNodeWith: message.stamp, other, holding: ours) }
+    guard usesIdentity, ours.generation == 0, other.identity != 0 else { return }
+    // A ready node may take a write at any moment, so its identity ranks before that of a waiting one.
+    let isOtherReady = message.sender.isAuthoritative
+    let ranksFirst = isOtherReady == isAuthoritative ? identity == 0 || other.identity < identity : isOtherReady
+    if ranksFirst { identity = other.identity }
+  }
+
+  /// Learns from an admitted written node, before its stamp is merged.
+  mutating func meet(writtenNodeWith theirs: Stamp, _ other: Provenance, holding ours: Stamp) {
+    let isWritten = ours.generation > 0
+    if !isWritten, other.isWrittenAlone, theirs.generation > 0 { markedGeneration = theirs.lastGeneration }
+    if usesIdentity, !isWritten || identity == 0 { identity = other.identity }
+  }
+
+  /// Drops our proposal if this is our first write, and has come while we still waited. Others may have agreed on
+  /// another identity, and would never take the write.
+  mutating func writeCameEarly(holding ours: Stamp) {
+    if ours.generation == 0 { identity = 0 }
+  }
+
+  // MARK: The disk
+
+  /// Whether the disk has yet to be given our identity.
+  var needsStoring: Bool { identity != storedIdentity }
+
+  mutating func markStored() { storedIdentity = identity }
+}
