@@ -35,9 +35,8 @@ extension Cluster {
     let number = hosts.count
     let maximumUptimeMicroseconds = 1_000_000_000_000
     let origin = Int64(seedGenerator.below(maximumUptimeMicroseconds))
-    var settings = settings
-    settings.seeds = seeds.indices.map { "seed\($0)" }
-    let host = Host(slot: owners.count, clock: HostClock(origin: origin), seeds: seeds, settings: settings)
+    var host = Host(slot: owners.count, clock: HostClock(origin: origin), settings: settings)
+    host.setSeeds(seeds)
     hosts.append(host)
     owners.append(number)
     wakeUps.addHost()
@@ -47,6 +46,19 @@ extension Cluster {
     // A placeholder: starting a process replaces this node.
     nodes.append(makeNode(on: number, restored: .initial))
     return number
+  }
+
+  /// Adds the hosts of `Guests`, which are down. They have disks and the first host's settings, but no size.
+  mutating func addGuests() {
+    var settings = hosts[0].settings
+    settings.size = nil
+    let guests = Guests(after: hosts.count)
+    for guest in guests.all {
+      addHost(seeds: guest == guests.second ? [[guests.first]] : [], settings: settings)
+      addDisk(to: guest)
+      hosts[guest].keys = hosts[0].keys
+    }
+    invariants.guestCount = guests.all.count
   }
 
   /// Gives these keys to a host's next process. Unlike `Action.rekey`, this also works on a host that had no keys.
@@ -88,7 +100,8 @@ extension Cluster {
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(
       identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
-      restored: restored, timeLeft: hosts[host].timeLeftOnDisk, votes: votes(on: host))
+      restored: restored, timeLeft: hosts[host].timeLeftOnDisk, provenance: hosts[host].provenanceOnDisk,
+      votes: votes(on: host))
   }
 
   /// The generation that is `distance` below the highest one that a host accepts from outside.
@@ -125,6 +138,10 @@ extension Cluster {
     case .vanish(let host): vanish(host)
     case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
     case .move(let host): move(host)
+    case .swapAddresses(let host, let other): swapAddresses(host, other)
+    case .configure(let host, let seeds, let startsAlone):
+      hosts[host].setSeeds(seeds)
+      hosts[host].settings.startsAlone = startsAlone
     case .renumber(let host): renumber(host)
     case .detect(let host): deliver(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
     case .pause(let host): pause(host)
@@ -201,8 +218,10 @@ extension Cluster {
   /// Whether an action makes sense now. A crash of a host that is down, for example, does not.
   private func isApplicable(_ action: Action) -> Bool {
     switch action {
-    case .start(let host), .move(let host), .drift(let host, _), .advertise(let host, _), .upgrade(let host, _):
+    case .start(let host), .move(let host), .drift(let host, _), .advertise(let host, _), .upgrade(let host, _),
+      .configure(let host, _, _):
       hosts[host].activity == .down
+    case .swapAddresses(let host, let other): hosts[host].activity == .down && hosts[other].activity == .down
     case .crash(let host), .vanish(let host), .reset(let host), .forget(let host): hosts[host].activity != .down
     case .breakDisk(let host): hosts[host].activity != .down && hosts[host].disk != nil
     case .fillDisk(let host, let isFull): hosts[host].disk != nil && hosts[host].disk?.isFull != isFull
@@ -222,7 +241,7 @@ extension Cluster {
       hosts[host].activity != .down && hosts[host].refusesHTTP != isRefusing
     case .proxy(let host, let isBehindProxy): hosts[host].isBehindProxy != isBehindProxy
     case .rekey(let host, let keys): hosts[host].keys != nil && hosts[host].keys != keys
-    case .wipe(let host): hosts[host].activity == .down && mayUnseat(host)
+    case .wipe(let host): hosts[host].activity == .down && mayWipe(host)
     case .mount(let host, let isMounted): canMount(host, isMounted)
     case .restore(let host): hosts[host].activity == .down && hosts[host].backup != nil
     case .rename(let host, let namesake): canRename(host, as: namesake)
@@ -238,6 +257,8 @@ extension Cluster {
     let endsFault = delay == .zero
     return endsFault || hosts[host].disk != nil
   }
+
+  private func mayWipe(_ host: Int) -> Bool { roles == nil ? hosts[host].disk != nil : mayUnseat(host) }
 
   private func canMount(_ host: Int, _ shouldBeMounted: Bool) -> Bool {
     guard hosts[host].activity == .down else { return false }
@@ -257,13 +278,13 @@ extension Cluster {
   private func changesPaths(_ action: Action) -> Bool {
     switch action {
     case .start, .crash, .vanish, .move, .pause, .resume, .leave, .slow, .map, .advertise, .impair, .worsen, .name,
-      .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share:
+      .loseNames, .slowNames, .misname, .end, .flood, .renumber, .detect, .share, .swapAddresses:
       true
     case .set, .notify, .notifyNearCeiling, .turnClock, .shiftUptime, .drift, .reset, .forget, .setIdleTimeout, .proxy,
       .askStatus, .setAlarms, .refuseHTTP, .write, .writeTogether,
       .breakDisk, .fillDisk, .rekey, .upgrade, .noise, .lie, .forge, .operate, .wipe, .rename, .armPowerCut,
       .disarmPowerCut, .forgeVote,
-      .slowDisk, .mount, .backUp, .restore:
+      .slowDisk, .mount, .backUp, .restore, .configure:
       false
     }
   }
@@ -287,7 +308,10 @@ extension Cluster {
     hosts[host].socket = []
     hosts[host].stampSince = time
     hosts[host].scheduledDeadline = .distantFuture
+    hosts[host].firstMemberAt = nil
+    hosts[host].hasHeldMark = false
     nodes[host] = makeNode(on: host, restored: restored)
+    hosts[host].show(nodes[host].provenance(of: restored))
     hosts[host].encryption = hosts[host].keys.map { keys in
       let boot = BootID(high: UInt64(host), low: UInt64(hosts[host].process))
       return Encryption(keys, cluster: Hash.of(hosts[host].settings.clusterIdentity), boot: boot)
@@ -305,12 +329,30 @@ extension Cluster {
     // A proxy keeps its connections, whatever happens to the process behind it.
     let ended = connections.endAll(of: host, isBehindProxy: hosts[host].isBehindProxy, at: time)
     if !hosts[host].isGone { reportEnded(ended) }
+    storeMembers(of: host)
     // Usually the machine loses power too; sometimes only the process is killed.
     let losesPower = diskGenerator.chance(0.7)
     if losesPower { hosts[host].disk?.cutPower(using: &diskGenerator) }
     hosts[host].socket = []
     wakeUps.set(host, to: .distantFuture)
     updatePaths()
+  }
+
+  /// Notes on the disk of a process that ends whether the process has had the time to store a member.
+  private mutating func storeMembers(of host: Int) {
+    guard let firstMemberAt = hosts[host].firstMemberAt else { return }
+    let isStored = hosts[host].isLeaving || time - firstMemberAt >= Cluster.memberStoreDelay
+    if isStored { hosts[host].disk?.hasMembers = true }
+  }
+
+  /// How long after a change a real node stores its members.
+  private static let memberStoreDelay: Duration = .milliseconds(100)
+
+  private mutating func swapAddresses(_ host: Int, _ other: Int) {
+    let (slot, otherSlot) = (hosts[host].slot, hosts[other].slot)
+    hosts[host].slot = otherSlot
+    hosts[other].slot = slot
+    owners.swapAt(slot, otherSlot)
   }
 
   /// Gives a host an address that no host has had before.

@@ -7,17 +7,18 @@ extension Cluster {
   mutating func perform(_ effect: Effect, of host: Int) {
     switch effect {
     case .send(let bytes, let destination): send(bytes, from: host, to: destination)
-    case .notify(let target, let stamp):
-      post(stamp, from: host, to: target.http, of: target.member, asksForAddress: target.asksForAddress)
+    case .notify(let target, let stamp, let provenance): post(stamp, provenance, from: host, to: target)
     case .keepConnections(let members): connections.monitor(members, by: host)
     case .dial(let member, let http): dial(http, from: host, of: member)
     case .resolve(let seed): lookUp(seed, for: host)
-    case .store(let stamp, let timeLeft): store(stamp, timeLeft: timeLeft, on: host)
+    case .store(let stamp, let timeLeft, let provenance):
+      store(stamp, timeLeft: timeLeft, provenance: provenance, on: host)
     case .storeVotes(let votes, let stamp, let timeLeft):
       store(stamp, timeLeft: timeLeft, votes: votes, on: host)
       countVoteForPowerCut(on: host)
     case .left: endProcess(on: host)
     case .report(.memberChanged(_, let address, let from, let to, let reason)):
+      if to == .alive, let member = owner(of: address), member != host { recordMeeting(of: member, by: host) }
       let wasRunning = isProcessRunning(at: address)
       membershipLog.append(
         MembershipLog.Change(
@@ -29,6 +30,11 @@ extension Cluster {
     case .publishStatus(let round): statusRounds[host] = round
     case .publish, .retract, .accepted, .complete, .publishState, .report, .publishMembers, .confirmFresh: break
     }
+  }
+
+  private mutating func recordMeeting(of member: Int, by host: Int) {
+    if hosts[host].firstMemberAt == nil { hosts[host].firstMemberAt = time }
+    if invariants.checksPairwiseRules { invariants.foundings.recordMeeting(of: member, by: host) }
   }
 
   private mutating func send(_ datagram: [UInt8], from host: Int, to destination: Address) {
@@ -129,8 +135,8 @@ extension Cluster {
 
   /// Sends a notify over TCP, which retransmits lost packets. So only a cut path stops the notify; other network faults
   /// just delay it. Whichever process listens at the address responds, even if it advertises another one.
-  private mutating func post(_ stamp: Stamp, from host: Int, to http: Address, of member: Address, asksForAddress: Bool)
-  {
+  private mutating func post(_ stamp: Stamp, _ provenance: Provenance, from host: Int, to target: NotifyTarget) {
+    let (http, member) = (target.http, target.member)
     let process = hosts[host].process
     let roundTrip = network.drawDelay() + network.drawDelay()
     let retransmissionDelay = drawRetransmissionDelay()
@@ -143,8 +149,8 @@ extension Cluster {
     connections.recordNotify(from: (host, process), to: (peer, hosts[peer].process), of: member, at: time)
     let arrivalTime = time + roundTrip + retransmissionDelay
     lastArrival = max(lastArrival, arrivalTime)
-    queue.add(.post(stamp, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
-    let response = Event.notifyDelivered(member, receiver: asksForAddress ? nodes[peer].identity.address : nil)
+    queue.add(.post(stamp, provenance, by: host, to: http.with(port: DefaultPort.gossip)), at: arrivalTime)
+    let response = Event.notifyDelivered(member, receiver: target.asksForAddress ? nodes[peer].identity.address : nil)
     queue.add(.event(response, host: host, process: process), at: arrivalTime + roundTrip)
   }
 
@@ -205,9 +211,9 @@ extension Cluster {
     }
   }
 
-  mutating func notifyArrived(_ stamp: Stamp, by notifier: Int, to address: Address) {
+  mutating func notifyArrived(_ stamp: Stamp, _ provenance: Provenance, by notifier: Int, to address: Address) {
     guard let host = owner(of: address), hosts[host].activity == .running else { return }
-    handle(.notified(stamp, by: "n\(notifier)", nextRequest()), on: host)
+    handle(.notified(stamp, by: "n\(notifier)", nextRequest(), provenance: provenance), on: host)
   }
 
   /// The delay of TCP's first retransmission.
@@ -244,7 +250,7 @@ extension Cluster {
     let usesImage = roles?.usesImage == true
     hosts[host].disk = usesImage ? .image(cluster: cluster) : SimulatedDisk()
     hosts[host].store = nil
-    invariants.markSynced(.initial, on: host)
+    invariants.diskReplaced(on: host)
   }
 
   /// Opens the file of a new process: reads and rewrites the last record, or creates the file. Returns the stamp that
@@ -272,11 +278,29 @@ extension Cluster {
       let failure = callDisk(call, on: host)
       guard failure == nil else { return nil }
     }
+    guard storeSeeds(in: &store, on: host) else { return nil }
     hosts[host].store = store
     reportSynced(store.last.stamp, on: host)
     let isBlank = store.last.stamp.generation == 0
     if roles != nil, isBlank { return initial }
     return store.last.stamp
+  }
+
+  /// Stores the seeds of a new process. As in production, the stamp is marked first if it was written alone and a seed
+  /// is new. Returns whether the disk worked.
+  private mutating func storeSeeds(in store: inout DiskFormat, on host: Int) -> Bool {
+    guard let disk = hosts[host].disk else { return true }
+    let seeds = hosts[host].settings.seeds
+    let last = store.last
+    let wasWrittenAlone = roles == nil && last.stamp.generation > 0 && !disk.hasMembers
+    if wasWrittenAlone, !seeds.allSatisfy(disk.seeds.contains) {
+      let marked = Provenance(identity: last.provenance.identity, isWrittenAlone: true)
+      let record = store.next(last.stamp, timeLeft: last.timeLeft, provenance: marked, votes: nil)
+      for call in DiskCall.writes(record) + [.sync] where callDisk(call, on: host) != nil { return false }
+      invariants.origins.recordWrittenAlone(last.stamp)
+    }
+    hosts[host].disk?.seeds = seeds
+    return true
   }
 
   /// Tells the rules that the disk has the last record of the host's process.
@@ -288,8 +312,11 @@ extension Cluster {
   }
 
   /// Writes a record and schedules its sync, which takes longer on a busy machine.
-  private mutating func store(_ stamp: Stamp, timeLeft: Duration?, votes: VoterRecord? = nil, on host: Int) {
-    guard let record = hosts[host].store?.next(stamp, timeLeft: timeLeft, votes: votes) else { return }
+  private mutating func store(
+    _ stamp: Stamp, timeLeft: Duration?, provenance: Provenance = Provenance(), votes: VoterRecord? = nil, on host: Int
+  ) {
+    let record = hosts[host].store?.next(stamp, timeLeft: timeLeft, provenance: provenance, votes: votes)
+    guard let record else { return }
     var firstFailure: String?
     for write in DiskCall.writes(record) {
       let failure = callDisk(write, on: host)

@@ -32,6 +32,8 @@ package struct Cluster {
   var roles: ConsensusRoles?
   /// The armed power cut, which a later vote will trigger.
   var powerCut: PowerCut?
+  /// What the operator has had to do; nil if `settle` leaves the cluster to itself (see `Cluster+Operator.swift`).
+  var remedies: Remedies?
 
   /// The node of each host. A host that is down keeps the node of its last process.
   var nodes: [Node] = []
@@ -111,7 +113,7 @@ package struct Cluster {
     case .read(let packet, let host, let process):
       guard hosts[host].process == process else { return }
       read(packet, on: host)
-    case .post(let stamp, let notifier, let to): notifyArrived(stamp, by: notifier, to: to)
+    case .post(let stamp, let provenance, let notifier, let to): notifyArrived(stamp, provenance, by: notifier, to: to)
     case .event(let event, let host, let process): deliver(event, to: host, process: process)
     case .synced(let stamp, let host, let process): syncFinished(stamp, on: host, process: process)
     case .coreIsFree(let id): useCore(of: id)
@@ -164,7 +166,9 @@ package struct Cluster {
       previousLatest: previousLatest, latest: nodes[host].replica.register.latest, isOverdue: isOverdue,
       transitStart: transitStart,
       time: time, wall: now.wall, previousSenderRecord: previousSenderRecord,
-      hasVoters: hosts[host].settings.voters != nil)
+      hasVoters: hosts[host].settings.voters != nil, previousProvenance: hosts[host].provenance,
+      provenance: nodes.read(host) { node in node.provenance(of: node.stamp) })
+    hosts[host].show(step.provenance)
     violation = nodes.read(host) { [hostsSnapshot] node in
       invariants.check(step, node, slots: owners.count, hostsSnapshot)
     }
@@ -261,6 +265,7 @@ package struct Cluster {
       if time - start >= bound {
         recordViolation(finding.rule, on: host, finding.detail)
       } else {
+        if remedies != nil { applyRemedy() }
         run(for: Cluster.checkInterval)
       }
     }

@@ -4,7 +4,7 @@ package import UnumCore
 package struct ClusterConfiguration: Sendable {
   package var seed: UInt64
   package var conditions = NetworkConditions.lan
-  /// The settings of every host. `Settings.seeds` is replaced by one made-up name for each of the host's `seeds`.
+  /// The settings of every host. `Settings.seeds` is replaced by a name for each of the host's `seeds`.
   package var settings = Settings()
   /// Each host has a list of seed names, and each name resolves to a list of hosts: `seeds[host][nameIndex]`.
   package var seeds: [[[Int]]]

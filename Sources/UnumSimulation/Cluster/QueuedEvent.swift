@@ -6,7 +6,7 @@ enum QueuedEvent {
   /// A busy host gets round to reading a datagram.
   case read(Packet, host: Int, process: Int)
   /// A notify over HTTP arrives at this address.
-  case post(Stamp, by: Int, to: Address)
+  case post(Stamp, Provenance, by: Int, to: Address)
   /// An event for one process. It is dropped if the host has started another process meanwhile.
   case event(Event, host: Int, process: Int)
   /// A process's stamp has reached the disk.

@@ -74,6 +74,7 @@ package struct Trial: Sendable {
     package var orderedWrites: (all: Int, uninformed: Int)
     /// How many waits were confirmed, and how many failed as overwritten.
     package var waits: (confirmed: Int, overwritten: Int)
+    package var remedies: Remedies
   }
 
   /// Runs the trial, perhaps with a planted bug, and without the `ignored` rules.
@@ -81,6 +82,8 @@ package struct Trial: Sendable {
     tracing: Trace.Options? = nil, mutation: Mutation? = nil, ignoring ignored: Set<ViolationError.Rule> = []
   ) -> Summary {
     var cluster = Cluster(configuration, tracing: tracing, mutation: mutation, ignoring: ignored)
+    if kinds.contains(where: \.needsGuests) { cluster.addGuests() }
+    cluster.remedies = Remedies()
     let start = cluster.time + grace
     if hasIntroducer { cluster.schedule(.leave(hosts - 1), at: start - .seconds(1)) }
     let schedule = schedule(from: start)
@@ -99,7 +102,8 @@ package struct Trial: Sendable {
       violation: violation, settling: settling,
       trace: cluster.trace, membershipLog: cluster.membershipLog,
       time: cluster.time, faults: schedule.counts, tally: VotingTally(of: cluster, hasMajority: hasMajority),
-      orderedWrites: cluster.invariants.order.compared, waits: (cluster.confirmedWaits, cluster.overwrittenWaits))
+      orderedWrites: cluster.invariants.order.compared, waits: (cluster.confirmedWaits, cluster.overwrittenWaits),
+      remedies: cluster.remedies ?? Remedies())
   }
 
   /// The trial's faults, and the repairs after them.

@@ -27,6 +27,7 @@ package struct TrialTotals: Sendable {
   /// Events that nodes handled, each followed by a check of the rules.
   package private(set) var steps = 0
   package private(set) var tally = VotingTally()
+  package private(set) var remedies = Remedies()
   /// A hash of everything that happened in all trials, whatever order they ran in.
   package private(set) var hash: UInt64 = 0
 
@@ -50,6 +51,7 @@ package struct TrialTotals: Sendable {
       trial.hasIntroducer = trial.hosts > 3 && shape.chance(0.5)
     }
     if shape.chance(0.3) { trial.disks = (0..<trial.hosts).filter { _ in shape.chance(0.5) } }
+    drawDisksAndGuests(of: &trial)
     // These clusters begin to encrypt when their keys first change.
     if shape.chance(0.3) { trial.keys = KeyRing([.first], mode: .accept) }
     trial.sharesName = shape.chance(0.15)
@@ -62,6 +64,16 @@ package struct TrialTotals: Sendable {
       trial.settings.turnSpacing = .milliseconds(50)
     }
     return trial
+  }
+
+  /// Gives all hosts a disk in one trial of four, as the program does by default. One trial in four has a second
+  /// cluster, and one in four a node that is tried alone. More would slow the trials down, because each adds hosts.
+  private static func drawDisksAndGuests(of trial: inout Trial) {
+    var generator = Generator(seed: trial.seed, for: "guests")
+    if generator.chance(0.25) { trial.disks = Array(0..<trial.hosts) }
+    for kind in [FaultKind.secondCluster, .triedAlone] where !generator.chance(0.25) {
+      trial.kinds.removeAll { $0 == kind }
+    }
   }
 
   /// Decides which clocks may be wrong: none in two trials of five, a minority in three of ten, and any in the others.
@@ -133,7 +145,7 @@ package struct TrialTotals: Sendable {
     return FaultKind.allCases.filter { kind in
       switch kind {
       case .timedWrites: return hasTimers
-      case .forcedWrites: return false
+      case .forcedWrites, .emptiedDisk, .secondCluster, .triedAlone: return false
       // Most trials leave out the next three kinds, because each crowds out other cases. With cloned disks, no new disk
       // is ever empty. Distant sites make rounds rare. Full batches take up most of a trial's steps.
       case .clonedDisk: return clonedDiskDraws.chance(0.3)
@@ -211,6 +223,7 @@ package struct TrialTotals: Sendable {
     trials += 1
     steps += outcome.trace.steps
     tally.add(outcome.tally)
+    remedies.add(outcome.remedies)
     hash &+= Hash.mix(outcome.trace.hash)
     let elapsed = Duration.microseconds(outcome.time.microseconds)
     time += elapsed
@@ -226,6 +239,7 @@ package struct TrialTotals: Sendable {
     trials += other.trials
     steps += other.steps
     tally.add(other.tally)
+    remedies.add(other.remedies)
     hash &+= other.hash
     time += other.time
     nodeTime += other.nodeTime

@@ -12,6 +12,10 @@ package enum Action: Equatable, Sendable {
   case crash(Int)
   /// A host that is down gets an unused address.
   case move(Int)
+  /// Two hosts that are down exchange their addresses.
+  case swapAddresses(Int, Int)
+  /// The host's next process gets these seeds, and perhaps `--alone`. The host must be down.
+  case configure(Int, seeds: [[Int]], startsAlone: Bool = false)
   /// A running host gets an unused address, and its process goes on advertising the old one.
   case renumber(Int)
   /// The process notices that its host has another address.
@@ -58,6 +62,9 @@ package enum Action: Equatable, Sendable {
   case refuseHTTP(Int, Bool)
   /// The host's disk, if it has one, fails until the next process starts.
   case breakDisk(Int)
+  /// The host's disk is replaced by an empty one, or by a clone of the machine image. The host must be down, and a
+  /// voter if the cluster has voters.
+  case wipe(Int)
   /// The host's disk becomes full, or has room again.
   case fillDisk(Int, isFull: Bool)
   /// Each sync that the host's disk begins from now on takes this much longer. Zero ends that.
@@ -100,8 +107,6 @@ package enum Action: Equatable, Sendable {
   case operate(Int, ConsensusOperation.Change, if: OperationCondition?, within: Duration? = nil)
   /// Many clients' writes start in one turn of the host's loop.
   case writeTogether(Int, [Write.Change])
-  /// The host gets a new disk, which is empty or a clone of the machine image. The host must be a voter that is down.
-  case wipe(Int)
   /// If false, an empty directory replaces the host's disk; if true, the disk returns. The host must be a voter that is
   /// down.
   case mount(Int, Bool)

@@ -12,6 +12,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
   case brokenDisk, fullDisk, slowDisk, hangingDisk, rotation, overload
   // The world outside.
   case lostNames, slowNames, oddNames, falseNames, noise, lies, forgeries, flood
+  // Only without voters: what the cluster's identity must withstand.
+  case emptiedDisk, secondCluster, triedAlone
   // Load.
   case writes, notifies, highNotifies, copies, timedWrites, forcedWrites, splitWrites
   // Only with voters.
@@ -26,11 +28,14 @@ package enum FaultKind: String, CaseIterable, Sendable {
     switch self {
     case .crash, .crashOfMany, .vanish, .restartOfAll, .restartInThePast, .move, .leave, .clockDrift, .duplicateAddress,
       .upgrade, .brokenDisk, .fullDisk, .renumbering, .turmoil, .powerCut, .wipedDisk, .duplicateName, .emptyStart,
-      .restoredDisk, .clonedDisk, .unsetClock:
+      .restoredDisk, .clonedDisk, .unsetClock, .emptiedDisk, .secondCluster, .triedAlone:
       true
     default: false
     }
   }
+
+  /// Whether this kind needs the hosts of `Guests`.
+  var needsGuests: Bool { self == .secondCluster || self == .triedAlone }
 
   /// The faults that every network has.
   package static let common: [FaultKind] = [

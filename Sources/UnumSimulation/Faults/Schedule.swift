@@ -67,6 +67,9 @@ package struct Schedule: Sendable {
     case .lostNames, .oddNames, .falseNames, .noise, .lies, .forgeries, .flood, .writes, .notifies, .highNotifies,
       .copies, .slowNames:
       OutsideFaults.plan(kind, &episodes)
+    case .emptiedDisk, .secondCluster, .triedAlone:
+      precondition(roles == nil, "\(kind) needs a cluster without voters")
+      IdentityEpisodes.plan(kind, &episodes)
     case .sites: NetworkFaults.planSites(&episodes)
     case .timedWrites: TimedWriteEpisodes.plan(hasVoters: roles != nil, &episodes)
     case .forcedWrites: TimedWriteEpisodes.planForced(&episodes)

@@ -13,4 +13,10 @@ struct HostsSnapshot {
     let advertisesOwnAddress = hosts[host].borrowedAddress == nil && !hosts[host].advertisesOldAddress
     return runsAtFullSpeed && advertisesOwnAddress && !mappings.isMapped(host)
   }
+
+  /// Whether the processes of two hosts may have refused each other, if both are written.
+  func mayRefuse(_ host: Int, _ other: Int) -> Bool {
+    if hosts[host].hasHeldMark || hosts[other].hasHeldMark { return true }
+    return hosts[host].provenance.hasOtherIdentity(than: hosts[other].provenance)
+  }
 }

@@ -22,6 +22,10 @@ struct Invariants {
     var transit = TransitTimes()
     var losses = LossRules()
     var readiness = ReadinessRule()
+    var silentSeeds = SilentSeedRule()
+    var asking = AskingRule()
+    var confirmation = ConfirmationRule()
+    var waitsForAll = WaitForAllRule()
     var datagrams = DatagramRules()
     var reflection = ReflectionRule()
     var traffic = TrafficRule()
@@ -40,6 +44,12 @@ struct Invariants {
   var checksPairwiseRules = true
   /// The rules about voters; nil without voters.
   var voting: VotingRules?
+  /// How many of the hosts are `Guests`, and so do not count in the cluster's size.
+  var guestCount = 0
+  var origins = OriginRules()
+  var foundings = FoundingLedger()
+  /// Every address at which a voter has run.
+  private var voterAddresses: Set<Address> = []
   private(set) var history = WriteHistory()
   private(set) var incarnations = IncarnationLedger()
   private var accusations: Set<Accusation> = []
@@ -69,7 +79,8 @@ struct Invariants {
     processes[host] = Process(
       settings: settings, isImpostor: isImpostor, votingDisk: node.votes?.identity,
       countedVoters: countedVoters, stamps: StampRules(node.stamp),
-      readiness: ReadinessRule(from: time, settings),
+      readiness: ReadinessRule(from: time, settings), silentSeeds: SilentSeedRule(settings),
+      asking: AskingRule(from: time, settings), confirmation: ConfirmationRule(for: node, agreed: voting?.ledger.stamp),
       traffic: TrafficRule(settings),
       deaths: DeathRules(settings), incarnations: IncarnationRules(settings),
       accusations: AccusationRules(settings),
@@ -81,6 +92,8 @@ struct Invariants {
     if let initial = settings.voters?.initial { history.allow(initial, at: time) }
     writeBases.processStarted(host, at: time)
     load.processStarted(host, at: time)
+    foundings.processStarted(host, isEmpty: node.stamp.generation == 0 && machine.provenanceOnDisk.identity == 0)
+    if node.votes != nil { voterAddresses.insert(node.identity.address) }
     // The voters' initial stamp is part of the cluster's identity, so every disk counts as having stored it.
     var storedStamp = disks[host].synced
     if let synced = storedStamp, let initial = settings.voters?.initial { storedStamp = max(synced, initial) }
@@ -92,6 +105,12 @@ struct Invariants {
   mutating func clockChanged(to clock: HostClock) {
     history.allowDrift(of: clock)
     order.clockChanged(to: clock)
+  }
+
+  /// Records that a host has a new disk, which owes nothing that the old one had promised.
+  mutating func diskReplaced(on host: Int) {
+    disks[host] = DiskRules()
+    markSynced(.initial, on: host)
   }
 
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
@@ -128,6 +147,7 @@ struct Invariants {
     guard checksPairwiseRules else { return }
     let addresses = members.map(\.address)
     processes[host].reflection.recordPreloaded(members: addresses)
+    processes[host].silentSeeds.recordPreloaded(members: addresses)
     processes[host].readiness.recordPreloaded(members: addresses.filter { $0 != address })
   }
 
@@ -187,9 +207,10 @@ struct Invariants {
     processes[host].losses.check(step, history, transit, &findings)
     load.check(step, &findings)
     guard checksPairwiseRules else { return violation(findings, host, at: step.time) }
-    receipts.check(step, history, transit, hosts: processes[host].countedVoters ?? members, &findings)
+    receipts.check(step, history, transit, hosts: processes[host].countedVoters ?? members - guestCount, &findings)
     order.check(step, &findings)
-    processes[host].readiness.check(step, &findings)
+    processes[host].waitsForAll.check(step, node, snapshot, &findings)
+    checkStartAndOrigin(step, node, &findings)
     processes[host].datagrams.check(step, &findings)
     processes[host].reflection.check(step, &findings)
     processes[host].traffic.check(step, members: members, &findings)
@@ -201,6 +222,18 @@ struct Invariants {
     processes[host].copies.check(step, node, &stampHistory, &findings)
     writeBases.check(step, node, snapshot, &findings)
     return violation(findings, host, at: step.time)
+  }
+
+  /// Checks with which value a process begins, and from whom it takes later ones.
+  private mutating func checkStartAndOrigin(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
+    let host = step.host
+    if case .moved(let identity) = step.event, node.votes != nil { voterAddresses.insert(identity.address) }
+    processes[host].readiness.check(step, &findings)
+    processes[host].silentSeeds.check(step, node, &findings)
+    processes[host].asking.check(step, &findings)
+    processes[host].confirmation.check(step, voters: voterAddresses, &findings)
+    origins.check(step, &findings)
+    foundings.record(step)
   }
 
   /// Checks the history of the voters' clients. No single host is to blame, so a violation names host 0.

@@ -38,6 +38,15 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// heard from an authoritative process or has waited long enough for one. So a new process does not ignore the
     /// value of reachable members.
     case authorityIsEarned
+    /// Without a size, no node with seeds begins with the initial value while one of them is silent, unless an
+    /// authoritative member tells it that value.
+    case noValueIsInvented
+    /// A starting node shows readers no value while it asks for the cluster's, which it does for three seconds at most.
+    case startersAskFirst
+    /// No node takes a value that was written under another identity, and no written node changes its identity.
+    case valuesStayApart
+    /// A value that was written alone replaces no written value.
+    case loneValueStaysOut
     /// No node writes on top of an outdated stamp if a reachable member's newer stamp has had time to arrive. A node
     /// that has restarted without seeds is exempt, because the others have to find it first.
     case writesAreOnTop
@@ -79,6 +88,8 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// If a node confirms a majority, more than half of all hosts held the write. So at most one side of a partition
     /// can confirm one.
     case majorityIsTrue
+    /// Without a size, a wait for all members is not confirmed while one is dead and has not been replaced.
+    case allCountsTheDead
     /// A datagram that decryption rejects changes no value and adds no member. A node that requires encryption accepts
     /// no unencrypted datagram.
     case encryptionHolds
@@ -124,6 +135,9 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// In a bootstrapped cluster, a voter whose disk never had a seat is not ready. The exception is a voter that knows
     /// of no write, and has timed out waiting for a sign of the bootstrap.
     case readyOnlyWithSeat
+    /// No voter is ready, or authoritative, with a stamp older than one that was agreed before its start, unless an
+    /// authoritative voter has told it that stamp.
+    case votersConfirmFirst
 
     // After the faults, within a bound.
 
@@ -133,6 +147,8 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     case leaveEnds
     /// Every node knows every other running node.
     case neverIsolated
+    /// Written nodes have different identities only if their groups were started and written apart.
+    case oneIdentity
     /// All nodes hold the same stamp.
     case oneValue
     /// A process's counters of overwritten and unknown writes agree with its reports.
@@ -173,7 +189,7 @@ package struct ViolationError: Error, Equatable, Sendable, CustomStringConvertib
     /// The rules that hold only as long as no disk forgets a vote.
     static let needingDurableVotes: Set<Rule> = [
       .votesAreKept, .decisionsAreFinal, .seatsChangeSafely, .historyIsLinearizable, .notAppliedIsTrue,
-      .timersAreNeverEarly,
+      .timersAreNeverEarly, .votersConfirmFirst,
     ]
   }
 

@@ -19,7 +19,7 @@ struct TrialReport {
     var lines = [headline, ""]
     lines.append(row("Held", "\(passedCount) of \(totals.trials)"))
     if totals.settling.count > 0 { lines.append(settlingLine) }
-    if plan.hasVoters { lines += votingLines }
+    lines += plan.hasVoters ? votingLines : [remediesLine]
     if let slowness { lines.append(row("TOO SLOW", slowness)) }
     lines.append(
       row("Simulated", "\(nodeHours.inThreeDigits) node-hours, \(totals.steps) steps, rules checked after each"))
@@ -74,6 +74,10 @@ struct TrialReport {
     let kinds = plan.hasVoters ? FaultKind.allCases : FaultKind.plain
     // The counts are in the order of `allCases`, which begins with the plain kinds.
     return zip(kinds, totals.faults).map { kind, count in (kind.rawValue, count) }
+  }
+
+  private var remediesLine: String {
+    row("Remedies", "\(totals.remedies.emptiedGroups) groups emptied, \(totals.remedies.forcedWrites) writes forced")
   }
 
   private var votingLines: [String] {
@@ -146,6 +150,7 @@ struct TrialReport {
       "settling_99_ms": settlingMilliseconds(totals.settling.percentile(99)),
       "settling_worst_ms": settlingMilliseconds(totals.settling.maximum),
       "too_slow": slowness, "simulated_seconds": totals.time.inSeconds, "seconds": elapsed.inSeconds,
+      "emptied_groups": totals.remedies.emptiedGroups, "forced_writes": totals.remedies.forcedWrites,
       "voters": votingObject,
     ]
     return object.text

@@ -18,7 +18,7 @@ package struct Host: Sendable {
   package internal(set) var process = 0
   package internal(set) var clock: HostClock
   /// The hosts that each of its seeds' names resolves to.
-  package internal(set) var seeds: [[Int]]
+  package internal(set) var seeds: [[Int]] = []
   /// Another host's address, which the next process will advertise; nil for the host's own address.
   var borrowedAddress: Address?
   /// Another host, a voter, whose name the next process will use; nil for the host's own name.
@@ -65,15 +65,20 @@ package struct Host: Sendable {
   var loadShedder = LoadShedder()
   /// When the process adopted the stamp that it published last.
   package internal(set) var stampSince = Instant(microseconds: 0)
+  /// The provenance of the stamp that the process shows.
+  private(set) var provenance = Provenance()
+  /// Whether the process has ever shown a stamp with the mark of `Provenance.isWrittenAlone`.
+  var hasHeldMark = false
+  /// When the process first listed another member.
+  var firstMemberAt: Instant?
   /// The traffic of all the host's processes.
   package internal(set) var sent = Traffic()
   /// How many datagrams have reached the machine, whether or not a process was there to read them.
   var arrivals = 0
 
-  init(slot: Int, clock: HostClock, seeds: [[Int]], settings: Settings) {
+  init(slot: Int, clock: HostClock, settings: Settings) {
     self.slot = slot
     self.clock = clock
-    self.seeds = seeds
     self.settings = settings
   }
 
@@ -92,6 +97,19 @@ package struct Host: Sendable {
     return offset
   }
 
+  /// Sets the seeds of the next process. A seed's name says which hosts it stands for, because nodes with the same
+  /// seeds must propose the same identity, and nodes with other seeds another.
+  mutating func setSeeds(_ seeds: [[Int]]) {
+    self.seeds = seeds
+    settings.seeds = seeds.map { $0.map(Host.name).joined(separator: "-") }
+  }
+
+  /// Records the provenance of the stamp that the process shows now.
+  mutating func show(_ provenance: Provenance) {
+    self.provenance = provenance
+    if provenance.isWrittenAlone { hasHeldMark = true }
+  }
+
   /// Replaces the keys of the host and its process, as an operator does with the key file and a signal.
   mutating func replaceKeys(with keys: KeyRing<SimulatedKey>) {
     self.keys = keys
@@ -100,6 +118,8 @@ package struct Host: Sendable {
 
   /// The time left of a timer, according to the host's file.
   var timeLeftOnDisk: Duration? { store?.last.timeLeft }
+
+  var provenanceOnDisk: Provenance { store?.last.provenance ?? Provenance() }
 
   package var address: Address { Host.address(inSlot: slot) }
 

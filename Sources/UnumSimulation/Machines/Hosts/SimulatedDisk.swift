@@ -21,7 +21,7 @@ package enum DiskCall: Equatable, Sendable {
   }
 }
 
-/// A disk with one file, or none.
+/// A disk with a node's file, or without.
 struct SimulatedDisk: Sendable {
   /// Whether syncs work.
   private enum Health {
@@ -43,6 +43,10 @@ struct SimulatedDisk: Sendable {
   private var health = Health.healthy
   /// Whether the disk is full. Even overwriting fails then, as on copy-on-write file systems.
   var isFull = false
+  /// The seeds of the last start, and whether any member is stored. These files decide whether a start marks the stamp
+  /// as written alone. No fault damages them.
+  var seeds: [String] = []
+  var hasMembers = false
 
   /// A disk from a machine image in which a node has run once, without voting. All such disks have the same bytes.
   static func image(cluster: UInt64) -> SimulatedDisk {

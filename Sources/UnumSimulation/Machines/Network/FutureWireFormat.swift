@@ -74,7 +74,7 @@ package enum FutureWireFormat {
   private static let timerSize = 16
 
   /// A flag in the header that our version does not know.
-  private static let unknownHeaderFlag: UInt8 = 0b100
+  private static let unknownHeaderFlag: UInt8 = 0b1000
 
   /// The flag that announces the added bytes of a body.
   private static let extendedBodyFlag: UInt16 = 0x2000

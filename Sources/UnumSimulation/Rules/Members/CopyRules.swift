@@ -120,7 +120,8 @@ struct CopyRules {
     // The node must see the datagram as later than its last stall or change of stamp. On a slow clock, two microseconds
     // of true time may be just one, so we require more than two.
     guard step.time - max(stampChangedAt, lastStall) > .microseconds(2) else { return }
-    guard let sender = try? Wire.decode(bytes, cluster: cluster).sender else { return }
+    guard let message = try? Wire.decode(bytes, cluster: cluster), !step.mayRefuse(message) else { return }
+    let sender = message.sender
     guard sender.incarnation == shown.incarnation, node.recognizes(sender.cookie, of: shown.address) else { return }
     findings.broken(.copiesAreShownTruly, "shows \(shown.address) as unheard, although it hears it")
   }

@@ -57,7 +57,7 @@ struct IncarnationRules {
   private func checkFirstHandRecord(_ step: Step, _ node: Node, _ findings: inout ViolationCollector) {
     guard let before = step.previousSenderRecord, before.address != node.identity.address else { return }
     guard case .received(let bytes, _) = step.event else { return }
-    guard let message = try? Wire.decode(bytes, cluster: cluster) else { return }
+    guard let message = try? Wire.decode(bytes, cluster: cluster), !step.mayRefuse(message) else { return }
     guard let record = message.rumours.first(where: { $0.address == before.address }) else { return }
     guard record.state == .alive, record.incarnation == message.sender.incarnation else { return }
     let after = node.claim(about: before.address)

@@ -16,6 +16,9 @@ extension Action {
     case .proxy(let host, true): "n\(host)'s HTTP port is behind a proxy"
     case .proxy(let host, false): "n\(host)'s HTTP port is its own again"
     case .move(let host), .renumber(let host): "n\(host) gets another address"
+    case .swapAddresses(let host, let other): "n\(host) and n\(other) exchange their addresses"
+    case .configure(let host, let seeds, let startsAlone):
+      "n\(host) will start with the seeds \(seeds)\(startsAlone ? " and --alone" : "")"
     case .detect(let host): "n\(host) looks for its address"
     case .pause(let host): "n\(host) is stopped"
     case .resume(let host): "n\(host) resumes"

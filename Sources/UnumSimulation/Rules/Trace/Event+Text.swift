@@ -10,7 +10,7 @@ extension Event {
     case .datagramDropped(let reason, let from): "a datagram from \(from), dropped unread: \(reason.rawValue)"
     case .writeRequested(let write, let request): "request \(request.number): \(write.description)"
     case .readRequested(let request, _): "request \(request.number): read"
-    case .notified(let stamp, let notifier, let request):
+    case .notified(let stamp, let notifier, let request, _):
       "request \(request.number): notify of \(stamp.description) by \(notifier)"
     case .resolved(let seed, _, let failure?): "seed \(seed): \(failure)"
     case .resolved(let seed, let addresses, failure: nil): "seed \(seed) is at \(spaceSeparated(addresses))"
@@ -39,7 +39,7 @@ extension Effect {
   var description: String {
     switch self {
     case .send(let bytes, let to): "\(datagram(bytes)) to \(to)"
-    case .notify(let target, let stamp): "notify of \(stamp.description) to \(target.http)"
+    case .notify(let target, let stamp, _): "notify of \(stamp.description) to \(target.http)"
     case .keepConnections(let members) where members.isEmpty: "monitors nobody"
     case .keepConnections(let members): "monitors \(spaceSeparated(members))"
     case .publishMembers: "has another list of members"
@@ -50,7 +50,7 @@ extension Effect {
     case .accepted(let request, let stamp): "waits for copies of \(stamp.description) for request \(request.number)"
     case .complete(let request, let result): "answers request \(request.number): \(result.description)"
     case .storeVotes(let record, _, _): "stores \(record.description)"
-    case .store(let stamp, _): "stores \(stamp.description)"
+    case .store(let stamp, _, _): "stores \(stamp.description)"
     case .resolve(let seed): "looks up seed \(seed)"
     case .publishState(let state): "is \(state.stateDescription)"
     case .report, .confirmFresh: ""
@@ -72,6 +72,7 @@ extension RequestResult {
     case .copied(let receipt): "\(receipt.copies) of \(receipt.needed) hold \(receipt.stamp.description)"
     case .aboveCeiling(let ceiling): "above generation \(ceiling)"
     case .noVoters: "that needs voters"
+    case .otherCluster: "that is another cluster's value"
     case .noSize: "a majority needs a size"
     case .overloaded: "too many are waiting"
     case .notReady(let reason): "this node is \(reason.stateDescription)"
@@ -96,6 +97,8 @@ extension UnreadyReason {
     case .unreachable(.taken, let member): "at an address where \(member) finds another process"
     case .blockedByPeer(let peer): "unable to learn the value from \(peer.node)"
     case .withoutMajority(let met, let needed): "without a majority, having met \(met) of \(needed)"
+    case .silentSeed(.own(let seed)): "waiting for its seed \(seed)"
+    case .silentSeed(.ofMember(let member)): "waiting for a seed of \(member)"
     case .withoutSeat: "a voter without its seat"
     case .notStoring(let reason): "without a working disk (\(reason))"
     }

@@ -21,14 +21,31 @@ struct Step {
   /// The node's record of the datagram's sender before this step; nil unless the datagram has a newer incarnation.
   var previousSenderRecord: RecordSnapshot?
   var hasVoters = false
+  /// The provenance of `previouslyShown` and of `shownStamp`.
+  var previousProvenance = Provenance()
+  var provenance = Provenance()
 
   /// The stamp that the event brings from another node, or from outside.
   var receivedStamp: Stamp? {
     switch event {
     case .received(let bytes, _): DatagramPreview(bytes)?.stamp
-    case .notified(let stamp, _, _): stamp
+    case .notified(let stamp, _, _, _): stamp
     default: nil
     }
+  }
+
+  /// Whether the event brings this stamp, or the timed write that ends in it, from a member.
+  func isFromMember(_ stamp: Stamp) -> Bool {
+    if case .notified(_, _, _, provenance: nil) = event { return false }
+    guard let receivedStamp else { return false }
+    return receivedStamp == stamp || receivedStamp.end == stamp
+  }
+
+  /// Whether the node may disregard this message, because the sender's value may be another cluster's.
+  func mayRefuse(_ message: Message) -> Bool {
+    let (ours, theirs) = (previousProvenance, message.provenance)
+    let isWritten = message.stamp.generation > 0 || message.withholdsStamp
+    return isWritten && (ours.hasOtherIdentity(than: theirs) || ours.isWrittenAlone || theirs.isWrittenAlone)
   }
 
   /// The write that this effect accepts, if the node made it alone. The result of a notify names somebody else's write,
@@ -43,10 +60,17 @@ struct Step {
 
   /// Whether this step's event is the notify with this request ID.
   func handlesNotify(_ request: RequestID) -> Bool {
-    guard case .notified(_, _, let notifyRequest) = event else { return false }
+    guard case .notified(_, _, let notifyRequest, _) = event else { return false }
     return notifyRequest == request
   }
 
   /// Whether a timed write ends in this step, with this stamp as its end.
   func endsTimer(in stamp: Stamp) -> Bool { effects.contains { $0.reportsTimerEnd(in: stamp) } }
+}
+
+extension Provenance {
+  /// Whether both have an identity, and not the same.
+  func hasOtherIdentity(than other: Provenance) -> Bool {
+    identity != 0 && other.identity != 0 && identity != other.identity
+  }
 }

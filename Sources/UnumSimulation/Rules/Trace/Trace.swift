@@ -67,6 +67,7 @@ package struct Trace: Sendable {
     static let becameReady: UInt64 = 6
     static let becameUnready: UInt64 = 7
     static let unsupported: UInt64 = 8
+    static let otherCluster: UInt64 = 9
     static let action: UInt64 = 10
   }
 
@@ -91,7 +92,7 @@ package struct Trace: Sendable {
       add(bytes)
       mix(to.low ^ (UInt64(to.port) << 32))
     case .publish(let stamp), .retract(let stamp): add(stamp)
-    case .notify(let target, let stamp):
+    case .notify(let target, let stamp, _):
       add(stamp)
       let ports = (UInt64(target.member.port) << 32) ^ (UInt64(target.http.port) << 48)
       mix(target.member.low ^ ports)
@@ -101,7 +102,7 @@ package struct Trace: Sendable {
     case .complete(let request, let result):
       mix(request.number)
       add(result)
-    case .store(let stamp, _), .accepted(_, let stamp): add(stamp)
+    case .store(let stamp, _, _), .accepted(_, let stamp): add(stamp)
     case .storeVotes(let votes, let stamp, _):
       add(stamp)
       add(votes.state.stamp)
@@ -123,6 +124,7 @@ package struct Trace: Sendable {
     case .done(let stamp), .conditionFailed(let stamp), .overflow(let stamp): add(stamp)
     case .aboveCeiling(let ceiling): mix(ceiling)
     case .noVoters, .noSize: mix(Marker.unsupported)
+    case .otherCluster: mix(Marker.otherCluster)
     case .overloaded: mix(Marker.overloaded)
     case .notReady: mix(Marker.notReady)
     case .notStored: mix(Marker.notStored)

@@ -34,7 +34,7 @@ struct ReflectionRule {
     }
     for effect in step.effects {
       switch effect {
-      case .notify(let target, _) where !responders.contains(target.member):
+      case .notify(let target, _, _) where !responders.contains(target.member):
         findings.broken(.reachedBeforeUsed, "posts to \(target.member), which never answered")
       case .dial(let member, _) where !responders.contains(member):
         findings.broken(.reachedBeforeUsed, "tries the port of \(member), which never answered")

@@ -89,7 +89,7 @@ struct CountdownRules {
 
   private func checkStored(_ effect: Effect, at time: Instant, _ findings: inout ViolationCollector) {
     switch effect {
-    case .store(let stamp, let timeLeft), .storeVotes(_, let stamp, let timeLeft):
+    case .store(let stamp, let timeLeft, _), .storeVotes(_, let stamp, let timeLeft):
       check(timeLeft, of: stamp, "stores", at: time, &findings)
     default: break
     }

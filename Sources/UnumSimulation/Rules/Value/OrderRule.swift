@@ -21,7 +21,7 @@ struct OrderRule {
     switch step.event {
     case .writeRequested(_, let request):
       floors[request] = greatestWrites.last { $0.acceptedAt + OrderRule.tolerance <= step.time }?.stamp
-    case .notified(let stamp, OrderRule.outsider, _):
+    case .notified(let stamp, OrderRule.outsider, _, _):
       if stamp.generation > step.wall + UInt64(OrderRule.tolerance.microseconds) { applies = false }
     default: break
     }

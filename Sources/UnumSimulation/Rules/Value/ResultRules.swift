@@ -33,13 +33,13 @@ struct ResultRules {
         checkAccepted(stamp, of: request, &findings)
       }
       switch effect {
-      case .store(let stamp, _) where isRequested(stamp, in: step): history.allow(stamp, at: step.time)
+      case .store(let stamp, _, _) where isRequested(stamp, in: step): history.allow(stamp, at: step.time)
       case .retract(let stamp): rebaseAll(on: stamp)
       case .complete(let request, let result): checkResult(result, of: request, step, &history, &findings)
       default: break
       }
     }
-    if case .notified(_, _, let request) = step.event, outstanding.contains(where: { $0.id == request }) {
+    if case .notified(_, _, let request, _) = step.event, outstanding.contains(where: { $0.id == request }) {
       findings.broken(.completedOnce, "a notify was not answered at once")
     }
   }
@@ -55,7 +55,7 @@ struct ResultRules {
         request.then = (base.end ?? base).value
       }
       outstanding.append(request)
-    case .writeRequested(_, let id), .readRequested(let id, _), .notified(_, _, let id):
+    case .writeRequested(_, let id), .readRequested(let id, _), .notified(_, _, let id, _):
       outstanding.append(Request(id: id, base: step.previousLatest))
     case .drainRequested, .leaveRequested, .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered,
       .connectionEnded, .dialCompleted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed,
@@ -99,7 +99,7 @@ struct ResultRules {
     }
     outstanding.remove(at: index)
     switch (result, step.event) {
-    case (.done, .notified(let stamp, _, id)): history.allow(stamp, at: step.time)
+    case (.done, .notified(let stamp, _, id, _)): history.allow(stamp, at: step.time)
     // A timer blocks only additions and bits, which need voters. `VotingRules` checks those.
     case (.timerRunning(let stamp), _) where !step.hasVoters || stamp.timer == nil:
       findings.broken(.resultsAreTrue, "a request was refused because of the timer of \(stamp)")

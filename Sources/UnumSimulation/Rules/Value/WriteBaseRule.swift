@@ -1,6 +1,6 @@
 // Checks that no node writes on top of an outdated stamp. If a reachable member has held a stamp for longer than
 // `spreadingTime`, the writing node must know that stamp. A write takes its default `then` from that stamp, and counts
-// on from it if the clock is behind. The sides of a partition are exempt.
+// on from it if the clock is behind. The sides of a partition are exempt, and so are nodes that refuse each other.
 //
 // The protocol promises no deadline for spreading, so the rule applies only in two cases where delivery is certain.
 //
@@ -47,6 +47,7 @@ struct WriteBaseRule {
     // A node does not accept a generation that its clock does not allow.
     let ceiling = GenerationCeiling(wall: step.wall, released: snapshot.hosts[step.host].settings.released).forMembers
     for other in snapshot.hosts.indices where other != step.host && snapshot.isHealthy(other) {
+      if base > 0, snapshot.mayRefuse(step.host, other) { continue }
       guard let stamp = requiredStamp(for: step.host, from: other, above: base, snapshot) else { continue }
       guard base < stamp.generation, stamp.generation <= ceiling else { continue }
       findings.broken(

@@ -104,7 +104,7 @@ struct VotingRules {
     addCommitsToHistory(through: step.shownStamp)
     for effect in step.effects {
       switch effect {
-      case .publish(let stamp), .retract(let stamp), .notify(_, let stamp): checkShown(stamp, &findings)
+      case .publish(let stamp), .retract(let stamp), .notify(_, let stamp, _): checkShown(stamp, &findings)
       case .send(let bytes, _):
         // `Stamp.minimum` is a placeholder for a timed stamp that does not fit into the datagram.
         if let stamp = DatagramPreview(bytes)?.stamp, stamp != step.shownStamp, stamp != .minimum {
@@ -208,7 +208,7 @@ struct VotingRules {
       history.entries[entry].outcome = result
     // These results also promise that the operation was not applied. The history ignores the reason, so any will do.
     case .overloaded, .notReady: history.entries[entry].outcome = .notApplied(.timeout)
-    case .aboveCeiling, .copied, .notStored, .notAgreed, .noVoters, .noSize:
+    case .aboveCeiling, .copied, .notStored, .notAgreed, .noVoters, .noSize, .otherCluster:
       findings.broken(.resultsAreTrue, "an operation is answered with \(result)")
     }
     guard let stamp = history.entries[entry].stamp else { return }
