@@ -206,26 +206,28 @@ def test_a_node_moves_into_a_tunnel_that_comes_up_late(network, has_key):
 
 def test_a_node_that_starts_while_its_first_seed_is_dead_finds_the_network_of_the_second(network, seed):
     host = network.host("10.0.0.2/24")
-    add_default_route_through_docker(host)
-    # Only the default route leads to the first seed, as after its own route was withdrawn.
-    node = host.start("--join", f"10.0.1.1,{seed.address}")
+    add_docker_bridge(host, has_container=True)
+    # The first seed has a route of its own too, so only the second seed's answer shows which network is right.
+    node = host.start("--join", f"172.17.0.9,{seed.address}")
 
     until(lambda: "10.0.0.2:7946" in seed.alive_addresses())
-    assert DOCKER_ADDRESS in node.log()
+    assert f"Moving from {DOCKER_ADDRESS}" in node.log()
 
 
-def test_with_the_production_guides_subnet_nodes_that_start_together_meet_without_their_first_seed(network):
-    guide = (ROOT / "deploy/docs/Production.md").read_text()
-    (subnet,) = re.findall("`ADVERTISE_ADDR=(.+?)`", guide)
-    hosts = [network.host("10.0.0.2/24"), network.host("10.0.0.3/24")]
-    for host in hosts:
-        add_default_route_through_docker(host)
+def test_nodes_that_start_together_beside_a_dead_seed_choose_the_inner_network(network):
+    # As in a mesh VPN, each running host has a route to the other. Only the default route leads to the dead one.
+    hosts = []
+    for number, peer in (2, 3), (3, 2):
+        host = network.host(f"192.168.0.{number}/24", bridge="outside")
+        host.add_interface(f"10.8.0.{number}/32", interface="wg0")
+        host.run(f"ip route add default via 192.168.0.254; ip route add 10.8.0.{peer} dev wg0")
+        hosts.append(host)
 
-    nodes = [host.start("--join", "10.0.1.1,10.0.0.2,10.0.0.3", "--advertise", subnet) for host in hosts]
+    nodes = [host.start("--join", "10.8.0.1,10.8.0.2,10.8.0.3", wait=False) for host in hosts]
 
     for node in nodes:
-        until(lambda: node.alive_addresses() == {"10.0.0.2:7946", "10.0.0.3:7946"})
-        assert DOCKER_ADDRESS not in node.log()
+        until(lambda: node.alive_addresses() == {"10.8.0.2:7946", "10.8.0.3:7946"})
+        assert "192.168.0." not in node.log()
 
 
 def test_a_node_without_seeds_prefers_the_route_to_its_members_to_the_default_route(network):
@@ -313,7 +315,8 @@ def test_a_node_that_cannot_decrypt_its_seeds_responses_stays_unready(network):
         return network.host(f"{address}/24").start("--join", "10.0.0.1,10.0.0.2", keys=key)
 
     first = start_with_new_key("10.0.0.1")
-    assert first.ask("GET /set/7").successful_text == "7"
+    # Its other seed is not running yet.
+    assert first.ask("GET /set/7?force").successful_text == "7"
 
     second = start_with_new_key("10.0.0.2")
 

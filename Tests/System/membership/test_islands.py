@@ -1,4 +1,4 @@
-"""Faults that could split a cluster, or merge two: hung or stale DNS, blocked UDP, a new key, a reused address."""
+"""Faults that could split a cluster: hung or stale DNS, blocked UDP, a new key, a reused address."""
 
 import socket
 
@@ -57,7 +57,7 @@ def test_a_node_accepts_no_write_while_the_lookup_of_its_seed_hangs(network):
 def test_readyz_says_whether_the_node_is_currently_cut_off(network):
     cut_off = "ready: it is cut off: too few members are active, so it goes on with its own copy"
 
-    node = network.host("10.0.0.2/24").start("--join", "10.0.0.1")
+    node = network.host("10.0.0.2/24").start("--join", "10.0.0.1", "--alone")
     until(lambda: node.ask("GET /readyz").successful_text == cut_off)
 
     seed = network.host("10.0.0.1/24").start()
@@ -134,23 +134,6 @@ def test_a_node_that_restarts_with_a_key_that_the_others_lack_stays_unready_and_
     until(lambda: "three steps in Security.md" in node.log())
     assert "does not encrypt" in node.ask("GET /readyz").text
     assert node.ask("POST /set/9").status == 503
-
-
-def test_a_node_warns_when_another_cluster_reuses_a_dead_members_address(network):
-    seed = start_seed(network, value=5)
-    reused_host = network.host("10.0.0.2/24")
-    member = reused_host.start("--join", seed.address)
-    until(lambda: is_formed([seed, member]))
-    member.kill()
-    until(lambda: len(seed.alive_addresses()) == 1)
-    other_seed = network.host("10.0.0.3/24").start("--join", "10.0.0.3")
-    # `seed` does not warn of a merge just after its start. `other_seed` has only itself to join, so it takes three
-    # seconds to become ready, and by then `seed` is old enough.
-    until(other_seed.is_ready)
-
-    reused_host.start("--join", other_seed.address)
-
-    until(lambda: "Possibly merged with another cluster: a node answers at 10.0.0.2:7946" in seed.log())
 
 
 def test_the_harness_drops_datagrams_in_both_directions_until_a_partition_heals(network):

@@ -1,10 +1,11 @@
-"""Writes with `?wait=majority` or `?wait=all`: on a lagging node, with too small a size, and with a dead member.
+"""Writes with `?wait=majority` or `?wait=all`: on a lagging node, with too small a size, and with dead members.
 
 `--size` is the expected number of members.
 """
 
 import concurrent.futures
 
+from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.commands import ExitStatus, unum
 from unum_harness.waiting import until
 
@@ -52,3 +53,19 @@ def test_waiting_for_all_needs_the_full_size_and_names_the_missing_member(networ
     assert response.status == 504
     assert "2 of the 3" in response.text
     assert ". h2 did not." in response.text
+
+
+def test_without_a_size_waiting_for_all_counts_the_dead_members(start):
+    survivor = start(without_size=True)
+    others = [start("--join", survivor.address) for _ in range(2)]
+    until(lambda: len(survivor.alive_addresses()) == 3)
+    for node in others:
+        node.kill()
+    until(lambda: all(survivor.statuses()[node.name] == "dead" for node in others))
+
+    response = survivor.ask("POST /set/1?wait=all&timeout=200ms", ACCEPT_JSON)
+    result = unum(f"set 0 --wait all --timeout 500ms {survivor.url}")
+
+    assert response.problem == Problem(504, "too_few_copies")
+    assert "1 of the 3" in response.text
+    assert result.returncode == ExitStatus.NOT_AS_ASKED

@@ -4,9 +4,11 @@ Each node has a host of its own, so it keeps its address, and the network betwee
 h1, h2 and h3. A *follower* is a member that does not vote, and forwards its writes.
 """
 
+import concurrent.futures
 import contextlib
 import functools
 import itertools
+import re
 
 import pytest
 
@@ -110,12 +112,19 @@ def test_a_rolling_restart_leaves_the_outcome_of_no_add_unknown(network, options
 
 
 def kill_all_after_a_write(cluster, value):
-    """Writes at the proposer, which is the first to learn the result. So no disk has had more time to store it."""
+    """Writes at the proposer, and returns it. It learns the result first, so no disk has had more time to store it."""
     proposer = cluster[until(cluster.proposer)]
     assert proposer.write(value)
     for node in cluster:
         node.process.kill()
     cluster.kill()
+    return proposer
+
+
+def value_on_disk(node):
+    """The value that the node has found at its start."""
+    match = until(lambda: re.search(r"Data: \S+ has (?P<value>\d+) of generation", node.log()))
+    return int(match["value"])
 
 
 def reads_until_ready(cluster):
@@ -128,36 +137,43 @@ def reads_until_ready(cluster):
         reads.add((state, response.successful_text))
         return state == "ready"
 
-    # The list makes it ask every node each time.
-    until(lambda: all([is_ready(node) for node in cluster]), description="all voters are ready", interval=CLIENT_PAUSE)
+    def await_ready(node):
+        until(lambda: is_ready(node), description=f"{node.name} is ready", interval=CLIENT_PAUSE)
+
+    # Each node has a reader of its own, because a read waits while its node has no value.
+    with concurrent.futures.ThreadPoolExecutor(len(cluster)) as pool:
+        list(pool.map(await_ready, cluster))
     return reads
 
 
 @pytest.mark.slow
 def test_voters_that_were_all_killed_after_a_write_are_never_ready_with_the_value_before(network):
-    """Do not let a starting node end its wait of 3 s as soon as it has heard from all members.
+    """A disk stores a vote at once, and the agreed value only a little later.
 
-    That brings a whole cluster back in 0.1 s, but with an old value. A disk stores a vote at once, and the agreed value
-    only a little later. So all voters can start with the value before, and hearing each other does not correct it. Only
-    their next poll does. Until then, an application would turn its switch back.
+    So all voters can start with the value before, and hearing each other does not correct it. Only their next poll or
+    round does. Until then, an application would turn its switch back. The voter that starts first is most at risk,
+    because its own wait is over when it meets a majority.
     """
     cluster = network.cluster(3, "--size", 3, "--voters", VOTERS, disks=True).await_voters()
-    # A node that remembers all members knows when it has heard from all.
-    until(lambda: all((node.variables["DATA_DIR"] / "members").exists() for node in cluster))
+    # A disk that holds no write yet would show no value at all.
+    assert cluster[0].ask("POST /set/0?wait=all&timeout=10s").status == 200
     # The distance makes the poll last long enough for a client to see what comes before it.
     network.move_apart(cluster, FAR_MILLISECONDS)
 
     def restarts_with_the_value_before():
         before = cluster[0].linearizable_read().json["value"]
-        agreed = before + 1
-        kill_all_after_a_write(cluster, agreed)
+        agreed = 1 - before
+        first = kill_all_after_a_write(cluster, agreed)
 
+        first.start()
+        until(lambda: "has met 1 of the 2 nodes" in first.ask("GET /readyz").text)
         for node in cluster:
-            node.start(wait=False, keep_log=True)
+            if node is not first:
+                node.start(wait=False)
         reads = reads_until_ready(cluster)
 
-        assert ("ready", str(before)) not in reads
-        return ("unready", str(before)) in reads
+        assert {value for state, value in reads if state == "ready"} == {str(agreed)}
+        return all(value_on_disk(node) == before for node in cluster)
 
-    # Retry, because on a busy machine the disks may store the agreed value before the kill.
-    until(restarts_with_the_value_before, timeout=60, description="a voter starts with the value before")
+    # Retry, because on a busy machine a disk may store the agreed value before the kill.
+    until(restarts_with_the_value_before, timeout=60, description="all voters start with the value before")

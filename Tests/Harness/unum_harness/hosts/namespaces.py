@@ -122,6 +122,12 @@ class Host:
         node = Node(self, *options, name=name or self.name, port=port, **settings)
         return node.start(wrapper, wait)
 
+    def start_with_defaults(self, *seeds: str, **settings: Any) -> Node:
+        """Starts a node as the tutorial does: with its address and its seeds, and so with the default directory."""
+        if seeds:
+            settings["CLUSTER_ADDR"] = ",".join(seeds)
+        return self.start(default_directory=True, ADVERTISE_ADDR=self.address, **settings)
+
     def set_firewall(self, rules: str) -> None:
         """Replaces all nftables rules."""
         self.run("nft -f -", input=f"flush ruleset\n{rules}\n")

@@ -1,0 +1,139 @@
+"""A mistake that brings two clusters together replaces no value: a reused address, a node's trial, or a wrong seed.
+
+The nodes have the tutorial's two variables, and so the default name and the default directory. The stray value is
+always the later write, which would win a merge. A *post* is the notify that a node sends to a member over HTTP.
+"""
+
+import shutil
+
+import pytest
+
+from unum_harness import alarms
+from unum_harness.client import ACCEPT_JSON, Problem
+from unum_harness.cluster import is_formed
+from unum_harness.commands import run
+from unum_harness.project import PROGRAM
+from unum_harness.stamp import Stamp
+from unum_harness.waiting import until
+
+REFUSED_POSTS = 'unum_http_requests_total{route="notify",status="409"}'
+REFUSED_DATAGRAMS = 'unum_messages_dropped_total{reason="cluster"}'
+DIFFERENT_CLUSTERS = "hold the values of different clusters"
+
+
+@pytest.fixture
+def hosts(network):
+    return [network.host(f"10.0.0.{number}/24") for number in (1, 2, 3, 4)]
+
+
+def start_two_clusters(hosts, **settings):
+    """Starts two lone nodes at once. The first takes 0, and then the second takes 1."""
+    nodes = [host.start_with_defaults(wait=False, **settings) for host in hosts[:2]]
+    for value, node in enumerate(nodes):
+        until(lambda: node.write(value))
+    return nodes
+
+
+def join(host, seed, **settings):
+    """Starts a node, and waits until it has its seed's value."""
+    node = host.start_with_defaults(seed.address, **settings)
+    until(lambda: node.is_ready() and node.stamp() == seed.stamp() and node.name in seed.statuses())
+    return node
+
+
+def restart_with_seeds(node, *seeds):
+    node.stop()
+    node.variables["CLUSTER_ADDR"] = ",".join(seeds)
+    node.start()
+
+
+def empty(node):
+    """Stops the node, and removes what it has stored."""
+    node.stop()
+    shutil.rmtree(node.host.home / ".local/state/unum")
+
+
+def test_a_cluster_that_reuses_a_dead_members_address_replaces_no_value(hosts):
+    ours, theirs = start_two_clusters(hosts)
+    reused_host = hosts[2]
+    member = join(reused_host, ours)
+    member.kill()
+    until(lambda: ours.statuses()[member.name] == "dead")
+
+    stranger = join(reused_host, theirs, name="stranger", HOME=hosts[3].home)
+
+    # Our node keeps looking for its lost member, with datagrams and with posts.
+    until(lambda: stranger.metrics()[REFUSED_DATAGRAMS] > 0 and REFUSED_POSTS in stranger.metrics())
+    for node, other in (ours, stranger), (stranger, ours):
+        until(lambda: f"Staying apart from {other.address}:7946, which holds the value of another" in node.log())
+    assert [node.value() for node in (ours, theirs, stranger)] == ["0", "1", "1"]
+    assert ours.alive_addresses() == {ours.advertised_address()}
+    assert is_formed([theirs, stranger])
+
+
+def test_a_post_is_refused_if_it_has_another_identity_or_was_written_alone(start):
+    node = start()
+    written = node.write(0)
+    later = Stamp(written.generation + 1, value=1)
+    post = f"POST /notify/{later.value}/{later.generation}"
+
+    # The node's own identity is a hash of 32 bits, and 0 stands for none.
+    for query in "identity=1", "identity=0&alone=true":
+        assert node.ask(f"{post}?{query}", ACCEPT_JSON).problem == Problem(409, "other_cluster"), query
+        assert node.stamp() == written
+
+    assert node.ask(f"{post}?identity=0").status == 200
+    assert node.stamp() == later
+
+
+@pytest.mark.parametrize("settings", [{}, {"CLUSTER_NAME": "shop"}], ids=["default name", "given name"])
+def test_a_node_that_was_tried_alone_joins_only_once_it_is_emptied(hosts, settings):
+    seed, tried = start_two_clusters(hosts, **settings)
+
+    # By the second start the seed is not new any more, so the directory must remember the trial.
+    for _ in range(2):
+        restart_with_seeds(tried, seed.address)
+        until(lambda: DIFFERENT_CLUSTERS in tried.ask("GET /members").text)
+        assert not tried.is_ready()
+        assert seed.value() == "0"
+    assert tried.ask("GET /get").status == 503
+    assert len(seed.alive_addresses()) == 1
+
+    empty(tried)
+    tried.start()
+    until(lambda: is_formed([seed, tried]))
+    assert seed.value() == tried.value() == "0"
+
+
+def test_a_lone_node_that_gets_seeds_brings_its_value_to_new_nodes(hosts):
+    lone = hosts[0].start_with_defaults()
+    written = lone.write(1)
+
+    restart_with_seeds(lone, hosts[1].address)
+    second = hosts[1].start_with_defaults(lone.address)
+    third = hosts[2].start_with_defaults(second.address)
+
+    until(lambda: is_formed([lone, second, third]))
+    assert second.stamp() == third.stamp() == written
+    assert third.ask("POST /set/0?wait=all&timeout=10s").status == 200
+    assert lone.value() == "0"
+
+
+def test_a_node_with_seeds_in_two_clusters_that_share_a_key_joins_one_and_raises_an_alarm(hosts):
+    keys = run([PROGRAM, "keygen"])
+    one, two = start_two_clusters(hosts, keys=keys)
+
+    link = hosts[2].start_with_defaults(one.address, two.address, keys=keys)
+
+    assert DIFFERENT_CLUSTERS in alarms.await_raised(link, "seed_incompatible")
+    assert [one.value(), two.value()] == ["0", "1"]
+    joined, refusing = (one, two) if link.value() == "0" else (two, one)
+    assert is_formed([joined, link])
+    assert is_formed([refusing])
+
+    # The alarm's remedy.
+    empty(refusing)
+    restart_with_seeds(refusing, joined.address)
+    until(lambda: is_formed([one, two, link]))
+    assert refusing.stamp() == joined.stamp()
+    alarms.await_ended(link, "seed_incompatible")
