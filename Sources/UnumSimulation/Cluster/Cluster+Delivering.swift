@@ -297,7 +297,7 @@ extension Cluster {
       let marked = Provenance(identity: last.provenance.identity, isWrittenAlone: true)
       let record = store.next(last.stamp, timeLeft: last.timeLeft, provenance: marked, votes: nil)
       for call in DiskCall.writes(record) + [.sync] where callDisk(call, on: host) != nil { return false }
-      invariants.origins.recordWrittenAlone(last.stamp)
+      invariants.origins.recordMark(of: last.stamp)
     }
     hosts[host].disk?.seeds = seeds
     return true

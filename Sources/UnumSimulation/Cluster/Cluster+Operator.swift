@@ -1,20 +1,23 @@
-// What an operator does for a cluster that cannot converge by itself after the faults. Unum accepts three such states,
-// and names the remedy of each. The simulation recognises them by the ground truth, and then requires that the remedy
-// works. In any other state nobody helps, so the cluster breaks a rule.
+// What an operator does for a cluster that cannot converge by itself after the faults. The simulation recognises three
+// such states by the ground truth, and then requires that the remedy in Unum's alarm works. In any other state nobody
+// helps, so the cluster breaks a rule.
 //
+// - Nodes without a value have taken that of `Guests`, by its identity or its mark. The operator empties those nodes.
 // - Two groups were started and written apart, and have different identities. The operator empties one of them.
-// - The greatest stamp was written alone, and other nodes hold an earlier write. The operator empties its holders.
 // - No node has a value, and a seed really is silent. The operator forces a write.
 
 internal import UnumCore
 
 /// How often an operator had to help.
 package struct Remedies: Equatable, Sendable {
-  package internal(set) var emptiedGroups = 0
+  /// Groups that were emptied because they held a foreign value, or because they were started and written apart.
+  package internal(set) var foreignValues = 0
+  package internal(set) var splits = 0
   package internal(set) var forcedWrites = 0
 
   mutating func add(_ other: Remedies) {
-    emptiedGroups += other.emptiedGroups
+    foreignValues += other.foreignValues
+    splits += other.splits
     forcedWrites += other.forcedWrites
   }
 }
@@ -25,33 +28,37 @@ extension Cluster {
     let staying = running.filter { !hosts[$0].isLeaving }
     let written = staying.filter { stamp(of: $0).generation > 0 }
     guard !written.isEmpty else { return forceWriteIfSeedIsSilent(among: staying) }
-    let foreigners = hostsWithOtherIdentity(among: written)
-    empty(foreigners.isEmpty ? hostsWithRefusedMark(among: written) : foreigners)
+    let identities = Set(written.map { hosts[$0].provenance.identity }).subtracting([0])
+    if identities.count > 1 { return endSplit(among: written.filter { hosts[$0].provenance.identity != 0 }) }
+    let markHolders = hostsWithRefusedMark(among: written)
+    guard !markHolders.isEmpty else { return }
+    remedies?.foreignValues += 1
+    empty(markHolders)
   }
 
-  /// The hosts whose identity is not that of the first host that has one. They must have been founded apart.
-  private mutating func hostsWithOtherIdentity(among written: [Int]) -> [Int] {
-    let identified = written.filter { hosts[$0].provenance.identity != 0 }
-    guard let first = identified.first else { return [] }
-    let identity = hosts[first].provenance.identity
+  /// Keeps the first identity that is not foreign, and empties the hosts with another. They must have been founded apart.
+  private mutating func endSplit(among identified: [Int]) {
+    let foundings = invariants.foundings
+    func isForeign(_ host: Int) -> Bool { foundings.foreign.contains(hosts[host].provenance.identity) }
+    let keeper = identified.first { !isForeign($0) } ?? identified[0]
+    let identity = hosts[keeper].provenance.identity
     let others = identified.filter { hosts[$0].provenance.identity != identity }
-    for host in others where !invariants.foundings.wereApart(identity, hosts[host].provenance.identity) {
-      recordViolation(.oneIdentity, on: host, "has another identity than n\(first), and their groups had met before")
+    for host in others where !foundings.wereApart(identity, hosts[host].provenance.identity) {
+      recordViolation(.oneIdentity, on: host, "has another identity than n\(keeper), and their groups had met before")
     }
-    return others
+    if others.allSatisfy(isForeign) { remedies?.foreignValues += 1 } else { remedies?.splits += 1 }
+    empty(others)
   }
 
   /// The holders of the greatest stamp, if it was written alone and others cannot take it.
   private func hostsWithRefusedMark(among written: [Int]) -> [Int] {
-    guard let greatest = written.map(stamp(of:)).max(), invariants.origins.isWrittenAlone(greatest) else { return [] }
+    guard let greatest = written.map(stamp(of:)).max(), invariants.origins.marked.contains(greatest) else { return [] }
     let holders = written.filter { stamp(of: $0).lastGeneration == greatest.lastGeneration }
-    return holders.count < written.count ? holders : []
+    return holders.count < written.count ? holders.filter { hosts[$0].provenance.isWrittenAlone } : []
   }
 
   private mutating func empty(_ group: [Int]) {
-    guard !group.isEmpty, violation == nil else { return }
-    remedies?.emptiedGroups += 1
-    for host in group {
+    for host in group where violation == nil {
       for action in [Action.crash(host), .wipe(host), .start(host)] { perform(action) }
     }
   }

@@ -233,7 +233,7 @@ struct Invariants {
     processes[host].asking.check(step, &findings)
     processes[host].confirmation.check(step, voters: voterAddresses, &findings)
     origins.check(step, &findings)
-    foundings.record(step)
+    foundings.record(step, isGuest: host >= processes.count - guestCount)
   }
 
   /// Checks the history of the voters' clients. No single host is to blame, so a violation names host 0.

@@ -77,7 +77,9 @@ struct TrialReport {
   }
 
   private var remediesLine: String {
-    row("Remedies", "\(totals.remedies.emptiedGroups) groups emptied, \(totals.remedies.forcedWrites) writes forced")
+    let remedies = totals.remedies
+    let emptied = "\(remedies.foreignValues) foreign values, \(remedies.splits) splits"
+    return row("Remedies", "\(emptied), \(remedies.forcedWrites) forced writes")
   }
 
   private var votingLines: [String] {
@@ -150,7 +152,8 @@ struct TrialReport {
       "settling_99_ms": settlingMilliseconds(totals.settling.percentile(99)),
       "settling_worst_ms": settlingMilliseconds(totals.settling.maximum),
       "too_slow": slowness, "simulated_seconds": totals.time.inSeconds, "seconds": elapsed.inSeconds,
-      "emptied_groups": totals.remedies.emptiedGroups, "forced_writes": totals.remedies.forcedWrites,
+      "foreign_values": totals.remedies.foreignValues, "splits": totals.remedies.splits,
+      "forced_writes": totals.remedies.forcedWrites,
       "voters": votingObject,
     ]
     return object.text

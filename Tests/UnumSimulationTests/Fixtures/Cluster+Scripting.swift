@@ -108,7 +108,8 @@ extension Cluster {
     let senderRecord = isAboutSender ? record : ownRecord(of: host)
     var sender = Message.Sender(address: senderRecord.address, incarnation: senderRecord.incarnation)
     sender.cookie = nodes[host].cookie(for: hosts[receiver].address)
-    let message = Message(sender: sender, stamp: stamp, digest: 0, body: .gossip, rumours: [record])
+    var message = Message(sender: sender, stamp: stamp, digest: 0, body: .gossip, rumours: [record])
+    message.provenance = nodes[host].provenance(of: stamp)
     return Wire.encode(message, cluster: Hash.of(hosts[host].settings.clusterIdentity))
   }
 

@@ -121,7 +121,7 @@ enum DiskBugs {
 extension [Effect] {
   fileprivate var storedStamps: [Stamp] {
     compactMap { effect in
-      guard case .store(let stamp, _) = effect else { return nil }
+      guard case .store(let stamp, _, _) = effect else { return nil }
       return stamp
     }
   }

@@ -74,5 +74,5 @@ struct PlantedBug: Sendable {
   static let host = 2
   static let address = Host.address(inSlot: host)
   static let all: [PlantedBug] =
-    ValueBugs.all + DiskBugs.all + DatagramBugs.all + MemberBugs.all + VoterBugs.all + TimerBugs.all
+    ValueBugs.all + DiskBugs.all + DatagramBugs.all + MemberBugs.all + VoterBugs.all + TimerBugs.all + StartBugs.all
 }

@@ -93,6 +93,14 @@ enum ValueBugs {
     ) { bug in
       bug.changeReceipts { $0.needed += 2 }
     },
+    PlantedBug(
+      "a wait for all is content with the members that live",
+      breaks: .allCountsTheDead, noOtherRule: true, under: [.copies, .crashOfMany], for: .seconds(30)
+    ) { bug in
+      bug.changeReceipts { receipt in
+        if receipt.isSuperseded == false { receipt.needed = min(receipt.needed, receipt.copies) }
+      }
+    },
     PlantedBug("a request completes twice", breaks: .completedOnce, noOtherRule: true) { bug in
       bug.changeEffects { _, effects in effects + effects.filter(\.isCompletion) }
     },
@@ -247,8 +255,8 @@ extension Mutation {
       return effects
     }
     event = { host, event in
-      if case .notified(let stamp, let notifier, let request) = event {
-        return .notified(filtered(stamp, on: host), by: notifier, request)
+      if case .notified(let stamp, let notifier, let request, let provenance) = event {
+        return .notified(filtered(stamp, on: host), by: notifier, request, provenance: provenance)
       }
       return event.rewritten { $0.stamp = filtered($0.stamp, on: host) }
     }

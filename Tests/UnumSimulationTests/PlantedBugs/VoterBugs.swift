@@ -11,7 +11,7 @@ enum VoterBugs {
     withVoters("a stamp is sent to peers before it is committed", breaks: .onlyCommittedIsShown) { bug in
       var lastTargets: [Int: NotifyTarget] = [:]
       bug.effects = { host, _, effects in
-        for case .notify(let target, _) in effects { lastTargets[host] = target }
+        for case .notify(let target, _, _) in effects { lastTargets[host] = target }
         guard let target = lastTargets[host] else { return effects }
         let acceptedStamps = effects.compactMap { $0.votes?.state.stamp }
         return effects + acceptedStamps.map { .notify(target, max($0, Stamp.initial)) }
@@ -110,6 +110,16 @@ enum VoterBugs {
       bug.mapEffectsOnAllHosts { effect in
         guard case .publishState(var state) = effect else { return effect }
         state.awaitsSeat = false
+        return .publishState(state)
+      }
+    },
+    withVoters(
+      "a restarted voter is ready with the stamp on its disk",
+      breaks: .votersConfirmFirst, under: [.operations, .turmoil, .partition]
+    ) { bug in
+      bug.mapEffectsOnAllHosts { effect in
+        guard case .publishState(var state) = effect else { return effect }
+        state.connectivity = .synchronised
         return .publishState(state)
       }
     },

@@ -10,9 +10,10 @@ import UnumSimulation
   private func clusterWithValue(randomSeed: UInt64, seeds: [[[Int]]], down: [Int] = []) throws -> Cluster {
     var cluster = Cluster(ClusterConfiguration(seed: randomSeed, seeds: seeds))
     for host in down { cluster.perform(.crash(host)) }
-    cluster.settle(within: .seconds(30))
     cluster.run(for: .seconds(4))
-    cluster.write(7, on: seeds.count - 1)
+    // A new cluster with a seed that is down takes only a forced write.
+    cluster.perform(.write(seeds.count - 1, Write(.set(7), isForced: !down.isEmpty)))
+    cluster.settle(within: .seconds(30))
     cluster.run(for: .seconds(1))
     try cluster.check()
     return cluster

@@ -3,7 +3,8 @@
 
 import Testing
 import UnumCore
-import UnumSimulation
+
+@testable import UnumSimulation
 
 private let day = Duration.seconds(86_400)
 private let year = day * 365
@@ -94,9 +95,10 @@ extension Action {
   // MARK: Convergence after faults
 
   /// We leave out faults that turn clocks, because the test turns them itself. We also leave out timed and forced
-  /// writes, whose timers would outlast the faults.
+  /// writes, whose timers would outlast the faults, and the faults that need further hosts.
   private static let kinds = FaultKind.plain.filter {
     ![.clockJump, .clockSkew, .unsetClock, .restartInThePast, .timedWrites, .forcedWrites].contains($0)
+      && !$0.needsGuests
   }
 
   /// Runs a minute of random faults, in which a random clock jumps every three seconds.

@@ -125,7 +125,7 @@ import UnumCore
     let stamp = cluster.stamp(of: 2)
     let receiver = cluster.hosts[0].address
     let target = NotifyTarget(receiver, http: receiver.with(port: DefaultPort.http))
-    let notify = Effect.notify(target, stamp)
+    let notify = Effect.notify(target, stamp, provenance: cluster.hosts[2].provenance)
     let gossip = cluster.gossip(cluster.ownRecord(of: 2), stamp: stamp, from: 2, to: 0)
     let datagram = Effect.send(gossip, to: receiver)
     cluster.send(isNotify ? notify : datagram, from: 2, delay: .seconds(10))

@@ -9,17 +9,19 @@ internal import UnumCore
 struct OriginRules {
   /// The identities under which each stamp was made, with zero for none. Outsiders may bring one stamp to several.
   private var identities: [Stamp: Set<UInt32>] = [:]
-  /// The stamps that a node has taken from a member.
-  private var shared: Set<Stamp> = []
+  /// The stamps that a node has sent to anybody.
+  private var sent: Set<Stamp> = []
+  /// Saves most steps a look into that set.
+  private var lastSent = Stamp.initial
+  /// The stamps that a disk has marked, and those of them that had not left their node without the mark before.
+  private(set) var marked: Set<Stamp> = []
   private var writtenAlone: Set<Stamp> = []
 
-  /// Records that a disk has marked this stamp, unless the stamp has spread without the mark before.
-  mutating func recordWrittenAlone(_ stamp: Stamp) {
-    guard !shared.contains(stamp) else { return }
-    writtenAlone.formUnion([stamp, stamp.end ?? stamp])
+  mutating func recordMark(of stamp: Stamp) {
+    let stamps = [stamp, stamp.end ?? stamp]
+    marked.formUnion(stamps)
+    if sent.isDisjoint(with: stamps) { writtenAlone.formUnion(stamps) }
   }
-
-  func isWrittenAlone(_ stamp: Stamp) -> Bool { writtenAlone.contains(stamp) }
 
   mutating func check(_ step: Step, _ findings: inout ViolationCollector) {
     let identity = step.provenance.identity
@@ -28,18 +30,35 @@ struct OriginRules {
       findings.broken(.valuesStayApart, "holds a value, and changes its identity")
     }
     let stamp = step.shownStamp
-    guard stamp != step.previouslyShown, stamp.generation > 0 else { return }
+    guard stamp.generation > 0 else { return }
+    if stamp != lastSent, step.effects.contains(where: \.carriesStamp) {
+      lastSent = stamp
+      sent.insert(stamp)
+    }
+    if stamp != step.previouslyShown { checkOrigin(of: stamp, step, &findings) }
+  }
+
+  private mutating func checkOrigin(of stamp: Stamp, _ step: Step, _ findings: inout ViolationCollector) {
+    let identity = step.provenance.identity
     guard step.isFromMember(stamp) else {
       for made in [stamp, stamp.end ?? stamp] { identities[made, default: []].insert(identity) }
       return
     }
-    shared.insert(stamp)
     if let origins = identities[stamp], origins.isDisjoint(with: [0, identity]) {
       findings.broken(.valuesStayApart, "takes \(stamp), which was written under another identity")
     }
     let replacesWrite = step.previouslyShown.generation > 0 && step.previouslyShown.end != stamp
-    if replacesWrite, isWrittenAlone(stamp) {
+    if replacesWrite, writtenAlone.contains(stamp) {
       findings.broken(.loneValueStaysOut, "gives up \(step.previouslyShown) for \(stamp), which was written alone")
+    }
+  }
+}
+
+extension Effect {
+  fileprivate var carriesStamp: Bool {
+    switch self {
+    case .send, .notify: true
+    default: false
     }
   }
 }

@@ -1,0 +1,142 @@
+// Clusters without a name, as the tutorial starts them: whose value a node takes, and when it waits for one.
+//
+// `check` throws if any rule was broken. An action's first argument is a host.
+
+import Testing
+import UnumCore
+
+@testable import UnumSimulation
+
+@Suite(.simulationThreads) struct IdentityTests {
+  /// Hosts with disks and these seeds, after all have started and met.
+  private func cluster(seeds: [[[Int]]]) -> Cluster {
+    var configuration = ClusterConfiguration(seed: 1, seeds: seeds)
+    configuration.disks = Array(seeds.indices)
+    var cluster = Cluster(configuration)
+    cluster.run(for: .seconds(4))
+    return cluster
+  }
+
+  /// Hosts 0 and 1 hold 0. Hosts 2 and 3 are another cluster, which holds a later 1.
+  private func twoClusters() -> Cluster {
+    var cluster = cluster(seeds: [[], .hosts(0), [], .hosts(2)])
+    cluster.write(0, on: 0)
+    cluster.run(for: .seconds(1))
+    cluster.write(1, on: 2)
+    cluster.run(for: .seconds(1))
+    return cluster
+  }
+
+  // MARK: Two clusters
+
+  @Test func `two clusters keep their values when their addresses are reused`() throws {
+    var cluster = twoClusters()
+
+    cluster.perform([.crash(1), .crash(3), .swapAddresses(1, 3), .start(1), .start(3)])
+    cluster.run(for: .seconds(15))
+
+    try cluster.check()
+    #expect(cluster.values == [0, 0, 1, 1])
+    #expect(cluster.hosts.indices.map(cluster.activeMembers) == [2, 2, 2, 2])
+  }
+
+  @Test func `an emptied node at another cluster's address waits for its own seed`() throws {
+    var cluster = twoClusters()
+    cluster.partition([0], [1])
+
+    cluster.perform([.crash(1), .vanish(3), .swapAddresses(1, 3), .wipe(1), .start(1)])
+    cluster.run(for: .milliseconds(1500))
+    cluster.heal()
+    cluster.run(for: .seconds(10))
+
+    try cluster.check()
+    #expect(cluster.values == [0, 0, 1, 1])
+  }
+
+  @Test func `an emptied first node that hears nobody founds the same cluster again`() throws {
+    var cluster = twoClusters()
+    cluster.partition([0], [1])
+
+    cluster.perform([.crash(2), .crash(3), .crash(0), .wipe(0), .start(0)])
+    cluster.run(for: .seconds(2))
+    cluster.write(1, on: 0)
+    cluster.heal()
+
+    try cluster.requireConvergence(within: .seconds(20))
+    #expect(cluster.distinctValues == [1])
+  }
+
+  @Test func `an emptied first node that is written at a new address stays apart until it is emptied`() throws {
+    var cluster = twoClusters()
+    cluster.partition([0], [1])
+    cluster.perform([.crash(2), .crash(3), .crash(0), .wipe(0), .move(0), .start(0)])
+    cluster.run(for: .seconds(2))
+    cluster.write(1, on: 0)
+    cluster.heal()
+    cluster.run(for: .seconds(15))
+    #expect(cluster.values.prefix(2) == [1, 0])
+
+    cluster.perform([.crash(0), .wipe(0), .start(0)])
+
+    try cluster.requireConvergence(within: .seconds(30))
+    #expect(cluster.distinctValues == [0])
+  }
+
+  // MARK: A value that was written alone
+
+  @Test func `a value that was written alone stays out until a later write, also without an identity`() throws {
+    var cluster = twoClusters()
+    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: true), .start(2)])
+    cluster.run(for: .seconds(2))
+    cluster.write(1, on: 2)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([.crash(2), .configure(2, seeds: .hosts(0)), .start(2)])
+    cluster.run(for: .seconds(10))
+    #expect(cluster.values.prefix(3) == [0, 0, 1])
+    #expect(cluster.status(of: 2).state.withholdsValue)
+
+    cluster.write(0, on: 0)
+    try cluster.requireConvergence(within: .seconds(20))
+    #expect(cluster.distinctValues == [0])
+  }
+
+  // MARK: Silent seeds
+
+  @Test func `new nodes wait for a silent seed, also if it is only a member's`() throws {
+    var cluster = cluster(seeds: [[], .hosts(0), .hosts(1)])
+    cluster.write(1, on: 0)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([.crash(0), .crash(1), .crash(2), .wipe(1), .wipe(2), .start(1), .start(2)])
+    cluster.run(for: .seconds(15))
+    #expect(cluster.status(of: 1).state.waitReason == .silentSeed(.own("n0")))
+    #expect(cluster.status(of: 2).state.waitReason == .silentSeed(.ofMember("n1")))
+
+    cluster.perform(.start(0))
+    try cluster.requireConvergence(within: .seconds(10))
+    #expect(cluster.values == [1, 1, 1])
+  }
+
+  // MARK: Trials
+
+  /// The rules pass for free unless trials reach the states in which an operator must help, and most do not.
+  @Test func `some trials split a cluster or leave it waiting, and the remedies work`() async {
+    let summaries = await Parallel.map(Array(1...12 as ClosedRange<UInt64>)) { seed in
+      let kinds: [FaultKind] = [.emptiedDisk, .secondCluster, .triedAlone, .restartOfAll, .oddNames, .writes]
+      var trial = Trial(seed: seed, hosts: 3, kinds: kinds, faults: .seconds(20))
+      trial.disks = [0, 1]
+      return trial.run()
+    }
+
+    #expect(summaries.compactMap(\.violation) == [])
+    #expect(summaries.contains { $0.remedies != Remedies() })
+    #expect(summaries.count { $0.remedies == Remedies() } > 6)
+  }
+}
+
+extension Cluster {
+  fileprivate mutating func perform(_ actions: [Action]) {
+    for action in actions { perform(action) }
+  }
+}
