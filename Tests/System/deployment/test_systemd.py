@@ -15,10 +15,11 @@ pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 UNIT = ROOT / "deploy/systemd/unum.service"
 TEMPLATE = ROOT / "deploy/systemd/unum@.service"
-# The node is cut off unless a test starts its seed. The size of the thread pool imitates a machine with 64 processors.
-VARIABLES = """\
-CLUSTER_ADDR=127.0.0.1:7947
-ADVERTISE_ADDR=127.0.0.1
+# Nothing answers at this seed, unless a test starts it.
+SILENT_SEED = "CLUSTER_ADDR=127.0.0.1:7947\nADVERTISE_ADDR=127.0.0.1\n"
+# The node starts without its seed, and is cut off. The size of the thread pool imitates a machine with 64 processors.
+VARIABLES = f"""{SILENT_SEED}\
+ALONE=yes
 NIO_SINGLETON_BLOCKING_POOL_THREAD_COUNT=64
 """
 WATCHDOG_SECONDS = 4
@@ -72,11 +73,30 @@ def test_a_started_unit_is_ready_and_reports_to_systemd(machine):
 
     # The journal knows the priority of each line.
     warnings = until(lambda: machine.journal("--priority warning _COMM=unum"))
-    assert "\nwarning Alarm cut_off: " in warnings
-    assert "\ninfo " not in warnings
+    assert re.search("(?m)^warning Alarm cut_off: ", warnings)
+    assert not re.search("(?m)^info ", warnings)
     assert "Members:" not in machine.journal()
     # The runtime's own messages would come through syslog.
     assert machine.journal("_TRANSPORT=syslog") == ""
+
+
+def test_a_unit_whose_seed_is_silent_starts_and_says_why_it_has_no_value(installed):
+    """A start that did not end would make systemd kill the node, again and again."""
+    installed.run("cat > /etc/default/unum", input=SILENT_SEED)
+
+    installed.run("timeout 30 systemctl start unum")
+
+    assert installed.ask("GET /get").status == 503
+    until(lambda: re.match(r"No value yet; .*127\.0\.0\.1:7947", installed.unit_property("StatusText")))
+
+
+def test_the_unit_opens_the_directory_of_the_first_release(installed):
+    installed.put(ROOT / "Tests/Golden/0.1.0/plain/value", "/var/lib/unum/value")
+    installed.run("chown -R unum: /var/lib/unum; chmod u+w /var/lib/unum/value")
+
+    installed.run("systemctl start unum")
+
+    assert installed.ask("GET /get").successful_text == "-2"
 
 
 def test_a_node_keeps_its_value_through_a_stop_and_any_number_of_kills(machine):
@@ -95,7 +115,7 @@ def test_a_node_keeps_its_value_through_a_stop_and_any_number_of_kills(machine):
 
 
 def test_the_watchdog_restarts_a_node_only_if_it_hangs(machine):
-    start_peer = "systemd-run /usr/bin/unum --bind 127.0.0.1:7947 --http 127.0.0.1:8081 --join 127.0.0.1"
+    start_peer = "systemd-run /usr/bin/unum --data none --bind 127.0.0.1:7947 --http 127.0.0.1:8081 --join 127.0.0.1"
     machine.run(start_peer)
     machine.restart_with(f"WatchdogSec={WATCHDOG_SECONDS}")
     pid = machine.unit_property("MainPID")
