@@ -8,17 +8,18 @@ import Unum
 public import UnumHTTP
 
 extension UnumRoutes {
-  /// Adds the routes to a router, or to a group with a prefix. The node logs a warning if anybody may write there.
+  /// Adds the routes to a router, or to a group with a prefix.
   ///
-  /// Your server must limit connections and the size of a request's head. If your context is a
-  /// `RemoteAddressRequestContext`, the routes can tell machines apart: they share the watchers' slots fairly, and the
-  /// history has each writer's address.
+  /// Your server must limit connections and the size of a request's head. The router's context must have the client's
+  /// address, as ``UnumRequestContext`` does, because routes without tokens serve only nearby addresses.
   /// - Parameters:
   ///   - router: the router or group that gets the routes.
   ///   - routes: the routes to add; leave out those whose paths you use yourself. Members post to `/notify` without a
   ///     prefix, on the port that the node's configuration names.
-  public func add(to router: some RouterMethods, only routes: Set<UnumRoute> = Set(UnumRoute.allCases)) {
-    warnIfOpen(routes)
+  public func add(
+    to router: some RouterMethods<some RemoteAddressRequestContext>,
+    only routes: Set<UnumRoute> = Set(UnumRoute.allCases)
+  ) {
     // Register disallowed methods too, so that they get our 405 instead of the router's 404.
     let methodNames = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "QUERY"]
     let methods = methodNames.compactMap(HTTPRequest.Method.init(rawValue:))
@@ -35,11 +36,12 @@ extension UnumRoutes {
     }
   }
 
-  private func respond(to request: Request, for route: UnumRoute, _ context: some RequestContext) async throws
+  private func respond(to request: Request, for route: UnumRoute, _ context: some RemoteAddressRequestContext)
+    async throws
     -> Response
   {
-    let remoteAddress = (context as? any RemoteAddressRequestContext)?.remoteAddress
-    let client = Client(address: remoteAddress.flatMap { Address($0) })
+    let remote = context.remoteAddress
+    let client = Client(address: remote.flatMap { Address($0) }, usesUnixSocket: remote?.protocol == .unix)
     var head = HTTPRequestHead(
       version: .http1_1, method: .init(rawValue: request.method.rawValue), uri: request.uri.string)
     head.headers = HTTPHeaders(request.headers.map { ($0.name.canonicalName, $0.value) })

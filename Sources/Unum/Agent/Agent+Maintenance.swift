@@ -37,8 +37,7 @@ extension Agent {
     guard let disk, !stopped.isOpen else { return }
     // Check even if nobody writes, because this node keeps telling others that its stamp is on disk.
     disk.check { [weak self] failure in self?.handle(.storeFailed(failure.description)) }
-    if let expected = read({ $0.node?.expectedMembers }) { disk.storeNames(expected) }
-    disk.storeMembers(read { $0.node?.lastSeen } ?? [])
+    storeMembers()
     // Do not write after the node has ended: `stop` then saves the history itself, and unlocks the directory.
     let hasEnded = read { $0.hasEnded }
     if !hasEnded {
@@ -47,6 +46,29 @@ extension Agent {
     }
     let interval = TimeAmount(configuration.given.diskCheckInterval)
     loop.assumeIsolated().scheduleTask(in: interval) { [weak self] in self?.checkDisk() }
+  }
+
+  /// How long after a change the members are stored, so that a burst of changes costs one write.
+  private static let memberStoreDelay: TimeAmount = .milliseconds(100)
+
+  /// Has the members stored after a change. A node that is killed needs them to find the others, if its seeds are gone.
+  func storeMembersSoon() {
+    guard disk != nil else { return }
+    let wasScheduled = isMemberStoreScheduled.withLockedValue { exchange(&$0, with: true) }
+    guard !wasScheduled else { return }
+    loop.scheduleTask(in: Agent.memberStoreDelay) { [weak self] in
+      self?.isMemberStoreScheduled.withLockedValue { $0 = false }
+      self?.storeMembers()
+    }
+  }
+
+  /// Stores the members and their names, unless the node has ended, and may have released the directory.
+  func storeMembers() {
+    guard let disk else { return }
+    let lists = read { core in core.hasEnded ? nil : core.node.map { ($0.expectedMembers, $0.lastSeen) } }
+    guard let (expected, lastSeen) = lists else { return }
+    disk.storeNames(expected)
+    disk.storeMembers(lastSeen)
   }
 
   /// Logs the last value of a burst, if the rate limit has suppressed its line.

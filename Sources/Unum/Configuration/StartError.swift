@@ -121,6 +121,22 @@ extension StartError {
       remedy: "\(problem.remedy ?? "check the path and its disk"), and start the node again", with: [.dataDirectory])
   }
 
+  /// This error about a directory that nobody has named, with the other ways out. We never take them unasked: the
+  /// directory may hold the value.
+  var ofDefaultDirectory: StartError {
+    guard cause == .machine else { return self }
+    return StartError(
+      cause, problem, remedy: "fix that, or name another directory, or none for memory,", with: settings)
+  }
+
+  /// The error for what is probably a trial, in a directory that a cluster's member has used.
+  static func wouldRejoin(from directory: String, seeds: [String]) -> StartError {
+    let list = seeds.map(UntrustedText.host).joined(separator: ",")
+    return .wrong(
+      .seeds, "no seeds are given, but \(directory) is that of a cluster's member, so writes would go to that cluster",
+      "to rejoin it, give \(list) again; to forget its members, give the word none")
+  }
+
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {
     // Voters need different advice. A voter restored from a backup would break its Paxos promises. And if the only
     // voter's file were moved away, the cluster would start over from its initial value.

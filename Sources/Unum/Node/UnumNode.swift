@@ -40,6 +40,7 @@ public final class UnumNode: Service {
   let published: StatePublisher
   private let loop: any EventLoop
   private let threads: NIOThreadPool
+  private let nearby: NearbyAddresses
   private let phase = NIOLockedValueBox(Phase.new)
   private let alarmSources = NIOLockedValueBox<[AlarmSource]>([])
 
@@ -52,7 +53,7 @@ public final class UnumNode: Service {
   ///   - logger: gets a line for each change of the members and of the value, at a limited rate. It is called on
   ///     several threads, the node's loop among them, so it should not block.
   public init(
-    configuration: Configuration = Configuration(),
+    configuration: Configuration,
     eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, threadPool: NIOThreadPool = .singleton,
     logger: Logger
   ) {
@@ -61,6 +62,7 @@ public final class UnumNode: Service {
     published = StatePublisher(configuration)
     loop = eventLoopGroup.next()
     threads = threadPool
+    nearby = NearbyAddresses(trusting: configuration.trustedNetworks, loop: loop, threads: threadPool)
   }
 
   /// Joins the cluster, and runs until a graceful shutdown or the task's cancellation. Then the node announces its
@@ -70,7 +72,7 @@ public final class UnumNode: Service {
     try await run { [self] in
       // We know only the port of the application's server, so assume that it listens on 0.0.0.0.
       let http = configuration.httpPort.map { Address(ipv4: 0, port: $0) }
-      begin(http: http, allowsAnonymousWrites: false, openFiles: Machine.maximumOpenFiles)
+      begin(http: http, openFiles: Machine.maximumOpenFiles)
       try? await gracefulShutdown()
     }
   }
@@ -88,7 +90,7 @@ public final class UnumNode: Service {
     do {
       let agent = try await Agent.open(
         try AgentConfiguration(configuration), on: loop, threads: threads, logger: logger, published: published,
-        alarmSources: { [alarmSources] in alarmSources.withLockedValue { $0 } })
+        nearby: nearby, alarmSources: { [alarmSources] in alarmSources.withLockedValue { $0 } })
       opened = agent
       phase.withLockedValue { $0 = .open(agent) }
       try await serve()
@@ -102,9 +104,9 @@ public final class UnumNode: Service {
   }
 
   /// Begins to join. `http` is where the node serves HTTP. `openFiles` is the limit for the node and its server.
-  package func begin(http: Address?, allowsAnonymousWrites: Bool, openFiles: Int) {
+  package func begin(http: Address?, openFiles: Int) {
     guard let agent = openAgent else { return }
-    agent.begin(http: http, allowsAnonymousWrites: allowsAnonymousWrites, openFiles: openFiles)
+    agent.begin(http: http, openFiles: openFiles)
     phase.withLockedValue { $0 = .running(agent) }
     // Wake the tasks that wait for the start.
     published.change(.readiness)
@@ -138,8 +140,9 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// It is nil while the node has only its initial value, and still waits to learn another from its disk or from other
-  /// nodes. It is also nil while its address is refused, if no member has ever told it the value.
+  /// It is nil while a starting node asks the others, for three seconds at most, even with a value on disk. It stays nil
+  /// while the node waits and has only its initial value, or has evidence that its value is not the cluster's. It is
+  /// also nil while the node's address is refused, if no member has ever told it the value.
   ///
   /// Unless ``readiness`` is `ready`, the value may be out of date, for example because it comes from the disk.
   public var current: Stamp? { published.current }
@@ -206,8 +209,8 @@ extension UnumNode {
   public func waitUntilStarted() async throws { try await wait { agent != nil } }
 
   /// Returns once the node is `ready` or `cutOff`. That takes milliseconds in a running cluster, three seconds if no
-  /// seed responds, and 1.5 seconds without seeds, unless the size is 1. If a size is configured and the node has no
-  /// value, it waits until it has met a majority.
+  /// seed responds, and 1.5 seconds without seeds, unless the size is 1. A node without a value waits until it has met
+  /// a majority of the size, or without a size until all seeds have answered.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
   public func waitUntilReady() async throws {
     try await wait { hasBegun && [.ready, .cutOff].contains(readiness) }
@@ -269,6 +272,20 @@ extension UnumNode {
 
   /// Adds a source of ``alarms``. The node retains the source, so the source should not retain the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }
+
+  /// Whether routes without tokens serve a client at this address, which is nil if it is unknown.
+  package func isNearby(_ address: Address?) -> Bool {
+    guard let address else { return nearby.trustsAnybody }
+    return openAgent?.isNearby(address) ?? nearby.contains(address) { false }
+  }
+
+  /// Like `isNearby`, but first looks whether the machine has gained a subnet. A refusal is logged.
+  package func confirmNearby(_ address: Address?) async -> Bool {
+    try? await nearby.listOwnSubnets().get()
+    if isNearby(address) { return true }
+    if let address { openAgent?.logRefusal(of: address, isOfDatagram: false) }
+    return false
+  }
 
   /// The keys for members' notifies; nil for a node without keys.
   package var notifyKeys: NotifyKeys? {

@@ -107,8 +107,16 @@ struct OptionValue {
   /// A list of names, which is empty for the word `none`. Empty items stay, for the caller to refuse: `"$A,$B,$C"`
   /// with unset variables must not become a shorter list, or turn consensus off.
   var names: [String] {
-    if trimmedText.lowercased() == "none" { return [] }
+    if isWordNone { return [] }
     return text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
+  }
+
+  /// Parses a list of networks, which the library validates. It is empty for the word `none`.
+  func networks() throws(ConfigurationError) -> [String] {
+    if isWordNone { return [] }
+    let networks = OptionValue.items(text.lowercased())
+    guard !networks.isEmpty else { throw error("names no network", remedy: "give one such as 203.0.113.0/24") }
+    return networks
   }
 
   /// Parses the names of watches. Refuses an empty name, or an unset shell variable could silently disable an alarm.
@@ -133,6 +141,9 @@ struct OptionValue {
 
   /// The text without the spaces around it.
   var trimmedText: String { OptionValue.trimmed(text[...]) }
+
+  /// Whether the whole text is the word `none`, in upper or lower case.
+  var isWordNone: Bool { trimmedText.lowercased() == "none" }
 
   func file(of kind: SecretFile.Kind) throws(ConfigurationError) -> SecretFile {
     guard !text.isEmpty, UntrustedText.isVisible(text) else {

@@ -4,7 +4,8 @@ import Unum
 import UnumHTTP
 
 struct ServeConfiguration: Sendable {
-  var node = UnumNode.Configuration()
+  /// `OptionSources.resolve` gives it a directory, unless the options ask for memory.
+  var node = UnumNode.Configuration(dataDirectory: nil)
   var server = UnumServer.Configuration()
   var log = LogSettings()
   var secrets = SecretSettings()

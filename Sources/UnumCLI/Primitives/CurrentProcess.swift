@@ -18,6 +18,12 @@ enum CurrentProcess {
     return value
   }
 
+  /// The home directory in the user's account; nil if the user has no account.
+  static var accountHome: String? {
+    guard let path = unsafe getpwuid(getuid())?.pointee.pw_dir else { return nil }
+    return unsafe String(cString: path)
+  }
+
   static func mayExecute(_ path: String) -> Bool { unsafe access(path, X_OK) == 0 }
 
   static var identifier: Int { Int(getpid()) }

@@ -139,6 +139,7 @@ enum Program {
     case let error as ConfigurationError: return failure(error.description, status: usageStatus)
     case let error as StartError:
       let detail = error.description { Setting.of($0).fullName }
+      if error.cause == .configuration { return failure(detail, status: usageStatus) }
       return failure(detail, status: error.cause == .data ? dataStatus : failureStatus)
     case is LocalPortInUseError, is OutputError, is UnusableSecretError:
       return failure(String(describing: error), status: failureStatus)

@@ -1,8 +1,8 @@
 // Which requests a client may make: tokens, each with a scope.
 //
-// A client sends its token with each request (RFC 6750). Without any tokens, everybody may do everything. There are no
-// passwords, whose slow hash would take as long as a thousand writes, and no sessions, since clients often switch
-// nodes.
+// A client sends its token with each request (RFC 6750). Without any tokens, nearby clients may do everything. There
+// are no passwords, whose slow hash would take as long as a thousand writes, and no sessions, since clients often
+// switch nodes.
 
 import Unum
 
@@ -32,6 +32,8 @@ struct AccessRules: Equatable, Sendable {
     let hasReadTokens = tokens.all.contains { $0.scope == .read }
     anonymousRights = hasReadTokens ? [] : .read
   }
+
+  var hasTokens: Bool { anonymousRights != .all }
 
   var rightsWithoutToken: AccessRights { rights([]) }
 

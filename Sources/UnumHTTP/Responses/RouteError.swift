@@ -104,6 +104,14 @@ extension RouteError {
     }
   }
 
+  /// The error for a client that a node without tokens does not serve. Its address is nil if it is unknown.
+  static func notNearby(_ address: Address?) -> RouteError {
+    let fact = address.map { "\($0.host) is not one" } ?? "yours is unknown"
+    return RouteError(
+      .forbidden, "this node has no tokens, so it serves only nearby addresses, and \(fact)",
+      remedy: "Give the node tokens, or let it trust your network", about: [.tokens, .trustedNetworks])
+  }
+
   /// The error for a request without a token, where a token would have to come over TLS.
   static let tokenNeedsTLS = RouteError(
     .tlsNeeded, "this needs a token, and from other machines this node takes tokens only over https://")

@@ -268,14 +268,12 @@ public final class UnumServer: Service {
 
   /// Starts the node. Called once all listeners are open, so that a node that cannot bind its ports never joins.
   private func startNode() {
-    let anyoneCanWrite = routes.allowsWithoutToken(.write) || routes.allowsWithoutToken(.notify)
     let securePort = secureAddress?.port
     routes.securePort.withLockedValue { $0 = securePort }
-    node.begin(http: address, allowsAnonymousWrites: anyoneCanWrite, openFiles: limits.openFiles)
+    node.begin(http: address, openFiles: limits.openFiles)
     guard let secureAddress, let validity = configuration.certificate?.validity else { return }
     node.logger.info(
       "HTTPS \(secureAddress), with a certificate that \(validity)",
       metadata: ["event": "https_started", "address": "\(secureAddress)"])
-    if anyoneCanWrite, !secureAddress.isLoopback { routes.warn(thatAnyoneCanWriteAt: "HTTPS at \(secureAddress)") }
   }
 }

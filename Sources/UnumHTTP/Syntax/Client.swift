@@ -19,14 +19,17 @@ package final class Client: Sendable {
   /// Whether the client is on another machine and does not use the server's TLS. Its tokens are then refused.
   let avoidsTLS: Bool
 
-  /// Makes a client that has connected to `server`. It counts as local if it connects from loopback, or from the
-  /// server's own IP address.
-  package init(address: Address?, of server: Address? = nil, isSecure: Bool = false, isOfferedTLS: Bool = false) {
+  /// Makes a client that has connected to `server`. It counts as local if it connects from loopback, from the
+  /// server's own IP address, or over a Unix socket.
+  package init(
+    address: Address?, of server: Address? = nil, usesUnixSocket: Bool = false, isSecure: Bool = false,
+    isOfferedTLS: Bool = false
+  ) {
     if let address {
       // Giving both addresses the same port compares only their IP addresses.
       isLocal = address.isLoopback || address == server?.with(port: address.port)
     } else {
-      isLocal = false
+      isLocal = usesUnixSocket
     }
     self.address = address
     self.isSecure = isSecure

@@ -80,6 +80,22 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
     self.length = length
   }
 
+  /// Parses a network, or a single IP address.
+  init?(text: String) {
+    let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+    guard let base = Address(ip: parts[0], port: 0) else { return nil }
+    guard let length = parts.count == 1 ? base.bitWidth : Int(parts[1]) else { return nil }
+    self.init(base, length: length)
+  }
+
+  /// The subnet of an address with this mask.
+  init?(_ address: Address, mask: Address) {
+    let length =
+      address.isIPv4
+      ? UInt32(truncatingIfNeeded: mask.low).nonzeroBitCount : mask.high.nonzeroBitCount + mask.low.nonzeroBitCount
+    self.init(address, length: length)
+  }
+
   package func contains(_ address: Address) -> Bool {
     guard address.isIPv4 == base.isIPv4 else { return false }
     // An IPv4 address is stored as `::ffff:a.b.c.d`, so all IPv4 addresses have their first 96 bits in common.

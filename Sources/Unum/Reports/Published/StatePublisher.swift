@@ -40,7 +40,7 @@ final class StatePublisher: Sendable {
 
   private let state: NIOLockedValueBox<State>
 
-  init(_ configuration: NodeConfiguration = NodeConfiguration()) {
+  init(_ configuration: NodeConfiguration) {
     state = NIOLockedValueBox(State(published: PublishedState(configuration)))
   }
 

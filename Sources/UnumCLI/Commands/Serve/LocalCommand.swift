@@ -123,7 +123,9 @@ private struct LocalCluster: Service {
   /// Makes one node. All nodes join the first one and learn of each other by gossip.
   private func makeServer(_ index: Int, seed: Address?, on threads: NodeThreads) -> UnumServer {
     let name = LocalCluster.name(index)
-    var node = UnumNode.Configuration(seeds: [], size: nodes, cluster: "local", name: name, bind: "\(reachable)")
+    let directory = index < voters ? disks?.path.appending(name).string : nil
+    var node = UnumNode.Configuration(
+      size: nodes, cluster: "local", name: name, bind: "\(reachable)", dataDirectory: directory)
     if let seed { node.seeds = ["\(seed)"] }
     node.advertise = reachable.host
     // The cluster is new, so no member of an earlier run can bring a value.
@@ -131,7 +133,6 @@ private struct LocalCluster: Service {
     // This command lacks the options that a node's messages point to.
     node.nameOfSetting = { "unum serve \(Setting.of($0).flag)" }
     node.voters = (0..<voters).map(LocalCluster.name)
-    if let disks, index < voters { node.dataDirectory = disks.path.appending(name).string }
     let port = http.port == 0 ? 0 : http.port + UInt16(index)
     var server = UnumServer.Configuration(address: "\(http.with(port: port))")
     server.openFiles = openFiles / nodes

@@ -11,8 +11,9 @@ struct ServeCommand: AsyncParsableCommand {
     commandName: "serve",
     abstract: "Run one node of a cluster.",
     discussion: """
-      An option overrides its environment variable, shown in brackets. An empty variable counts as unset. Only options \
-      that take a list may be repeated. Without keys and tokens, anyone who reaches a node may write.
+      An option overrides its environment variable, shown in brackets. An empty variable counts as unset, except \
+      DATA_DIR. Only options that take a list may be repeated. Without keys and tokens, a node serves only nearby \
+      addresses, and they may write.
 
       On SIGTERM or SIGINT, the node finishes open requests and leaves the cluster within five seconds, plus any \
       --drain time. A second signal stops it at once.
