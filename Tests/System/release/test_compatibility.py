@@ -40,7 +40,7 @@ ALARMS = """disk_failed no_quorum no_seat address_unreachable send_refused cut_o
     disk_degraded watch_missing duplicate_voter initial_values_differ gossip_blocked
     watch_failing secrets_refused certificate_expiring key_change_unfinished"""
 DROP_REASONS = """oversized malformed corrupted version unsupported cluster encrypted address incarnation
-    stamp notify flood unsolicited not_member full unencrypted forged replayed stale"""
+    stamp notify flood unsolicited not_member full unencrypted forged replayed stale distant"""
 # The series that every node has.
 COMMON_SERIES = [
     *UNLABELLED_METRICS.split(),
@@ -70,7 +70,7 @@ ROUTES = {
     "/set/bit-{bit}/{state}": "GET POST PUT If-Match Unum-Shared-Token cluster force format seen timeout wait",
     "/add/{amount}": "POST If-Match Unum-Shared-Token cluster format seen timeout wait",
     "/add": "POST If-Match Unum-Shared-Token cluster format seen timeout wait",
-    "/notify/{value}/{generation}": "GET POST Unum-Want-Address cluster for format notifier then",
+    "/notify/{value}/{generation}": "GET POST Unum-Want-Address alone cluster for format identity notifier then",
     "/notify": "POST Unum-Want-Address cluster format",
     "/check/{value}": "GET cluster else format",
     "/check/bit-{bit}/{state}": "GET cluster else format",
@@ -87,12 +87,12 @@ ROUTES = {
 }
 VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUSTER_ADDR CLUSTER_NAME CLUSTER_SIZE
     CONNECTIONS_PER_CLIENT DATA_DIR DRAIN_SECONDS EXPECT_WATCH HTTPS_ADDR HTTP_ADDR INITIAL_VALUE KEY_FILE LOG_FORMAT
-    LOG_LEVEL NODE_NAME REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE UNUM_ADDR UNUM_CA_FILE
-    UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR UNUM_TOKEN_FILE UNUM_VALUE VOTERS
+    LOG_LEVEL NODE_NAME REPORT_INTERVAL SECRETS_DIR TLS_CERT_FILE TLS_KEY_FILE TOKEN_FILE TRUSTED_NETWORKS UNUM_ADDR
+    UNUM_CA_FILE UNUM_FENCING_TOKEN UNUM_GENERATION UNUM_PREVIOUS UNUM_SECRETS_DIR UNUM_TOKEN_FILE UNUM_VALUE VOTERS
     WATCHERS""".split()
 OPTIONS = {
     "serve": """advertise join bind http name cluster size voters initial data alone secrets-dir
-        allowed-host allowed-origin token-file key-file https tls-cert-file tls-key-file
+        allowed-host allowed-origin trust token-file key-file https tls-cert-file tls-key-file
         connections-per-client watchers expect-watch drain
         log-level log-format report-interval""",
     "local": "nodes voters http log-level log-format",
@@ -199,7 +199,7 @@ def test_variables_have_their_published_names(help_texts):
     text = "".join(help_texts.values())
 
     client_variables = re.findall(r"UNUM_[A-Z_]+", text)
-    # Such as "[DATA_DIR; default: none]".
+    # Such as "[CLUSTER_NAME; default: unum]".
     node_variables = re.findall(r"\[([A-Z_]+);", text)
 
     assert set(client_variables + node_variables) == set(VARIABLES)
