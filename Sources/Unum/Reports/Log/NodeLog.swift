@@ -61,6 +61,11 @@ final class NodeLog: Sendable {
       let value = NewValue(kind: "value_changed", stamp: stamp, report: report, writer: client)
       return write(value, isRepetition: isRepetition)
     }
+    if case .summary(let members, let active, _) = report, published.current == nil {
+      // The node has no value to show, so the summary has only its members.
+      let line = LogFormatter.membersLine(members, active: active).event("summary", ["active": active])
+      return write(line, isPublished: false)
+    }
     for line in formatter.lines(for: report) {
       if case .summary = report { write(line, isPublished: false) } else { writeLimited(line) }
     }

@@ -110,9 +110,6 @@ final class PersistentWatch: Sendable {
     for try await event in watch {
       let warning = await setup.warning(in: event)
       if let warning { Terminal.printError(warning) }
-      if case .warning(.cutOff) = event, followedCluster.withLockedValue({ $0 }) == nil {
-        Terminal.printError("no value yet: the watch waits a minute before it takes one from a node that is not ready")
-      }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
       switch event {
       case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = warning }
