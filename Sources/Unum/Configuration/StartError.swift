@@ -134,7 +134,8 @@ extension StartError {
     let list = seeds.map(UntrustedText.host).joined(separator: ",")
     return .wrong(
       .seeds, "no seeds are given, but \(directory) is that of a cluster's member, so writes would go to that cluster",
-      "to rejoin it, give \(list) again; to forget its members, give the word none")
+      "for a trial, choose another cluster name; otherwise give \(list) again, or the word none to forget the members, "
+        + "which may still find this address")
   }
 
   package static func damaged(_ path: String, _ damage: DiskFormat.ReadError, hasVoters: Bool) -> StartError {

@@ -140,9 +140,9 @@ public final class UnumNode: Service {
 extension UnumNode {
   /// The value, and the generation in which it was written. Reading it takes a few nanoseconds, and allocates nothing.
   ///
-  /// It is nil while a starting node asks the others, for three seconds at most, even with a value on disk. It stays nil
-  /// while the node waits and has only its initial value, or has evidence that its value is not the cluster's. It is
-  /// also nil while the node's address is refused, if no member has ever told it the value.
+  /// It is nil while a starting node asks the others, for three seconds at most, even with a value on disk. It stays
+  /// nil while the node waits and has only its initial value, or has evidence that its value is not the cluster's. It
+  /// is also nil while the node's address is refused, if no member has ever told it the value.
   ///
   /// Unless ``readiness`` is `ready`, the value may be out of date, for example because it comes from the disk.
   public var current: Stamp? { published.current }

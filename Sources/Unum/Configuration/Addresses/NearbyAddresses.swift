@@ -62,7 +62,7 @@ final class NearbyAddresses: Sendable {
     return state.withLockedValue { state in state.ownSubnets.contains { $0.contains(address) } }
   }
 
-  /// Lists the machine's subnets on the thread pool, unless the last listing is fresh. After an error, the old ones stay.
+  /// Lists the machine's subnets on the thread pool, unless the last listing is fresh. An error keeps the old ones.
   func listOwnSubnets() -> EventLoopFuture<Void> {
     let now = Instant.sinceBoot
     return state.withLockedValue { state in

@@ -37,12 +37,16 @@ struct CopyCount {
   /// The safe stamps that are on a disk.
   private var storedStamps: [Stamp] = []
 
-  /// - Parameter oldest: the least stamp for which a client waits.
-  init(_ context: Context, _ disks: StoredStamps, needsVotersDisks: Bool, onOwnDisk: Stamp?, oldest: Stamp) {
+  /// - Parameters:
+  ///   - oldest: the least stamp for which a client waits.
+  ///   - isCutOff: whether the node knows of others that it does not reach. After a restart it lists none of them.
+  init(
+    _ context: Context, _ disks: StoredStamps, needsVotersDisks: Bool, onOwnDisk: Stamp?, oldest: Stamp, isCutOff: Bool
+  ) {
     self.disks = disks
     configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
-    let deadCount = context.settings.size == nil ? context.members.unreplacedDead.count : 0
+    let deadCount = context.settings.size == nil ? max(context.members.unreplacedDead.count, isCutOff ? 1 : 0) : 0
     memberCount = max(configuredSize, context.members.activeCount + deadCount)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     if !needsVotersDisks, let voters = context.settings.voters { votersCountedInMemory = voters.names }
