@@ -234,7 +234,7 @@ class Reader:
                 self.run(command)
         # Let the nodes finish starting. On a busy machine, a write in the next block might otherwise time out.
         for process in self.nodes:
-            until(lambda: re.search("Ready|not ready|Ctrl-C", process.output()))
+            until(lambda: re.search("Ready|not ready|has no value, and|Ctrl-C", process.output()))
 
     def start(self, command: Command) -> None:
         """Runs a command that starts nodes, and waits until they listen."""
