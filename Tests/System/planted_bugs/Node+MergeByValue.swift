@@ -16,8 +16,8 @@ extension Node {
       message.stamp = min(message.stamp, stamp)
       message.paddedSize = bytes.count
       return .received(Wire.encode(message, cluster: admission.cluster), from: source)
-    case .notified(let other, let notifier, let request) where other.value <= stamp.value:
-      return .notified(min(other, stamp), by: notifier, request)
+    case .notified(let other, let notifier, let request, let provenance) where other.value <= stamp.value:
+      return .notified(min(other, stamp), by: notifier, request, provenance: provenance)
     default: return event
     }
   }

@@ -18,7 +18,7 @@ extension Node {
   /// Only the first five of every 10,000 generations are written. Without the bootstrap, the cluster could not restart.
   private static func isSkippedStore(_ effect: Effect) -> Bool {
     switch effect {
-    case .storeVotes(_, let stamp, _), .store(let stamp, _): stamp.generation % 10_000 >= 5
+    case .storeVotes(_, let stamp, _), .store(let stamp, _, _): stamp.generation % 10_000 >= 5
     default: false
     }
   }

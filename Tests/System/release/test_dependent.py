@@ -76,10 +76,9 @@ def test_the_application_builds_and_its_node_takes_a_write(builder, tmp_path):
     options = ["--build-system", builder]
     swift("build", *options)
     products = swift("build", *options, "--show-bin-path")
-    cluster_size = "1"
 
     with Sandbox(tmp_path) as sandbox:
-        example = sandbox.spawn([f"{products}/example", cluster_size], log=tmp_path / "log")
+        example = sandbox.spawn([f"{products}/example", tmp_path / "data"], log=tmp_path / "log")
         until(lambda: "Now it is 5\n" in example.output() or example.has_exited())
 
         assert "Now it is 5\n" in example.output()
