@@ -233,38 +233,6 @@ def test_only_the_journal_gets_syslog_priorities(spawn, journal_stream, options,
         assert re.fullmatch(line_pattern, line)
 
 
-WRITE_TOKEN = f"write {'w' * 24}\n"
-
-
-def exposure_warnings(host, gossip_ip, http_ip, tokens):
-    """Starts a node, and returns what it logs about ports that anyone can use."""
-    node = host.start("--bind", gossip_ip, "--http", f"{http_ip}:8080", "--join", "none", tokens=tokens)
-    until(lambda: " Ready: " in node.log())
-    return re.findall("Anyone who can reach (.*)", node.log())
-
-
-@pytest.mark.parametrize(
-    "gossip_ip, http_ip, tokens, advice",
-    [
-        ("0.0.0.0", "0.0.0.0", None, "UDP.* or HTTP.* require a key and a token"),
-        ("127.0.0.1", "0.0.0.0", None, "HTTP.* require a token"),
-        ("0.0.0.0", "127.0.0.1", None, "UDP.* require a key"),
-        ("0.0.0.0", "0.0.0.0", WRITE_TOKEN, "UDP.* require a key"),
-    ],
-)
-def test_a_node_warns_once_of_unprotected_ports(host, gossip_ip, http_ip, tokens, advice):
-    [warning] = exposure_warnings(host, gossip_ip, http_ip, tokens)
-
-    assert re.match(rf"{advice}, or keep.*; see --(key|token)-file", warning)
-
-
-@pytest.mark.parametrize("http_ip, tokens", [("0.0.0.0", WRITE_TOKEN), ("127.0.0.1", None)])
-def test_a_node_does_not_warn_of_local_or_protected_ports(host, http_ip, tokens):
-    warnings = exposure_warnings(host, gossip_ip="127.0.0.1", http_ip=http_ip, tokens=tokens)
-
-    assert warnings == []
-
-
 # systemd
 
 

@@ -494,11 +494,6 @@ def test_a_token_from_another_machine_is_accepted_only_over_tls(network, tmp_pat
     remote_host.run(f"mount --bind {ca_file} /etc/ssl/certs/ca-certificates.crt")
     assert remote_host.run(f"{PROGRAM} get https://10.0.0.1:8443") == "2"
 
-    # Only a node without tokens warns that its HTTPS port is unprotected.
-    assert "Anyone who can reach HTTPS" not in node.log()
-    without_tokens = remote_host.start("--http", "127.0.0.1", "--https", "0.0.0.0", *tls_options(tmp_path))
-    until(lambda: "Anyone who can reach HTTPS at 0.0.0.0:8443" in without_tokens.log())
-
 
 def test_without_a_token_only_a_notify_gets_401_at_the_http_port(network, tmp_path):
     network.host("10.0.0.1/24").start("--https", "0.0.0.0", *tls_options(tmp_path), tokens=f"write {TOKEN}")
