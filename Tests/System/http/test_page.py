@@ -598,6 +598,24 @@ def test_the_page_says_when_its_node_is_gone_and_is_healthy_again_when_it_return
         node.start()
 
 
+def test_the_page_says_why_a_node_refuses_its_address_and_asks_for_no_token(network, browse):
+    # Public addresses from the ranges for documentation. The hosts have routes to each other, but share no subnet.
+    server = network.host("203.0.113.10/32")
+    laptop = network.join("198.51.100.7/32")
+    server.run("ip route add 198.51.100.7 dev eth0")
+    laptop.run("ip route add 203.0.113.10 dev eth0")
+    node = server.start("--size", "1", TRUSTED_NETWORKS="any")
+    page = browse("http://203.0.113.10:8080")
+    page.await_writable()
+
+    node.start(TRUSTED_NETWORKS="none")
+
+    until(lambda: "198.51.100.7 is not one" in page.banner.text)
+    assert "--trust" in page.banner.text
+    assert page.is_stale()
+    assert not page.token_input.is_displayed()
+
+
 @pytest.mark.parametrize(
     "new_cluster, remaining_input", [("staging", "5"), ("production", "")], ids=["started over", "another cluster"]
 )
@@ -746,13 +764,15 @@ def test_the_history_shows_an_admin_who_has_written(start, browse):
 
 
 def test_the_history_names_the_earlier_write_to_which_a_write_has_lost(start, browse):
+    # Nodes that were written apart merge only if they have been given the same cluster name.
+    named = ["--cluster", "shop"]
     # Only a generation that is ahead of the clock lets an earlier write win.
-    ahead = start(without_size=True)
+    ahead = start(*named, without_size=True)
     ahead.ask(f"POST /notify/1/{generation_at(time.time() + 3600)}")
     earlier = until(lambda: ahead.write(0))
-    node = start(without_size=True)
+    node = start(*named, without_size=True)
     until(lambda: node.write(1))
-    start("--join", f"{ahead.address},{node.address}")
+    start(*named, "--join", f"{ahead.address},{node.address}")
     page = browse(node.url)
 
     page.open_history()

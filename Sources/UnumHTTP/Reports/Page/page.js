@@ -643,6 +643,13 @@ function setConnected(isNowConnected) {
 
 const showPendingVerdict = () => showVerdict("Asking the members …");
 
+/** Why the node refuses the page if it asks for no token, as when the browser's address is not nearby; else null. */
+async function refusalText(response) {
+  if (response.status !== 403 || !byId("access").hidden) return null;
+  const { detail } = await response.json().catch(() => ({}));
+  return `This page is out of date: ${detail ?? `${location.host} refuses it`}`;
+}
+
 /** Follows the node's events, and comes back a second after they end. An EventSource cannot send a token. */
 async function watch() {
   // A browser has six connections to a host for all its tabs, so a hidden tab holds none.
@@ -652,7 +659,7 @@ async function watch() {
   }
   const stream = new AbortController();
   document.addEventListener("visibilitychange", () => stream.abort(), { signal: stream.signal });
-  let isLocked = false, deadline = 0;
+  let isLocked = false, refusal = null, deadline = 0;
   function resetDeadline() {
     clearTimeout(deadline);
     deadline = setTimeout(() => stream.abort(), maximumSilence);
@@ -661,6 +668,7 @@ async function watch() {
     resetDeadline();
     const response = await ask("/watch?members&log&state", { signal: stream.signal });
     isLocked = isDenied(response);
+    refusal = await refusalText(response);
     if (response.ok) {
       const source = decodeURIComponent(response.headers.get("Unum-Cluster"));
       showCluster(source);
@@ -686,7 +694,8 @@ async function watch() {
   clearTimeout(deadline);
   setConnected(false);
   expireStatus();
-  if (isLocked) showVerdict(byId("token-field").hidden ? "" : "Waiting for a token");
+  if (refusal) showVerdict(refusal, "warning");
+  else if (isLocked) showVerdict(byId("token-field").hidden ? "" : "Waiting for a token");
   else if (!document.hidden) showVerdict(`No connection since ${disconnectedAt}: this page is out of date`, "warning");
   setTimeout(watch, document.hidden ? 0 : 1000);
 }
