@@ -86,6 +86,8 @@ class Transcript:
             second = try_status()
             return first if first == second else None
 
+        # A node that has just started shows no value while it asks the others.
+        until(node.try_stamp, TIMEOUT, description=f"{node.name} has a value")
         entry = until(stable_status, TIMEOUT, description=f"{node.name} has the expected status", interval=0.5)
         self._entries.append(entry)
 
