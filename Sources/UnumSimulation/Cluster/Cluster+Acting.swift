@@ -12,6 +12,7 @@ extension Cluster {
   ) {
     self.init(seed: configuration.seed, conditions: configuration.conditions, tracing: tracing)
     self.mutation = mutation
+    domain = configuration.domain
     invariants.ignored = ignored
     for seeds in configuration.seeds { addHost(seeds: seeds, settings: configuration.settings) }
     if let roles = configuration.roles { assignRoles(roles) }
@@ -36,7 +37,7 @@ extension Cluster {
     let maximumUptimeMicroseconds = 1_000_000_000_000
     let origin = Int64(seedGenerator.below(maximumUptimeMicroseconds))
     var host = Host(slot: owners.count, clock: HostClock(origin: origin), settings: settings)
-    host.setSeeds(seeds)
+    host.setSeeds(seeds, in: domain)
     hosts.append(host)
     owners.append(number)
     wakeUps.addHost()
@@ -137,13 +138,8 @@ extension Cluster {
     case .crash(let host): endProcess(on: host)
     case .vanish(let host): vanish(host)
     case .reset, .forget, .setIdleTimeout, .proxy: disturbConnections(action)
-    case .move(let host): move(host)
-    case .swapAddresses(let host, let other): swapAddresses(host, other)
-    case .configure(let host, let seeds, let startsAlone):
-      hosts[host].setSeeds(seeds)
-      hosts[host].settings.startsAlone = startsAlone
-    case .renumber(let host): renumber(host)
-    case .detect(let host): deliver(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
+    case .move, .renumber, .detect, .swapAddresses: changeAddress(action)
+    case .configure(let host, let seeds, let startsAlone): configure(host, seeds: seeds, startsAlone: startsAlone)
     case .pause(let host): pause(host)
     case .resume(let host): resume(host)
     case .leave(let host): leave(host)
@@ -183,6 +179,21 @@ extension Cluster {
     case .disarmPowerCut: powerCut = nil
     case .forgeVote(let host, let voter): forgeVote(to: host, as: voter)
     }
+  }
+
+  private mutating func changeAddress(_ action: Action) {
+    switch action {
+    case .move(let host): move(host)
+    case .renumber(let host): renumber(host)
+    case .detect(let host): deliver(.moved(to: identity(of: host)), to: host, process: hosts[host].process)
+    case .swapAddresses(let host, let other): swapAddresses(host, other)
+    default: preconditionFailure("\(action) is not about an address")
+    }
+  }
+
+  private mutating func configure(_ host: Int, seeds: [[Int]], startsAlone: Bool) {
+    hosts[host].setSeeds(seeds, in: domain)
+    hosts[host].settings.startsAlone = startsAlone
   }
 
   private mutating func disturbClock(of host: Int, _ change: (inout HostClock) -> Void) {

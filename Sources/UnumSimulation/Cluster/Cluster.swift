@@ -41,6 +41,8 @@ package struct Cluster {
   var mappings = PortMappings()
   var connections = Connections()
   var nameServer: NameServer
+  /// See `ClusterConfiguration.domain`.
+  var domain = ""
   var adversary: Adversary
   var floods = ActiveFloods()
   var queue = EventQueue()

@@ -8,6 +8,8 @@ package struct ClusterConfiguration: Sendable {
   package var settings = Settings()
   /// Each host has a list of seed names, and each name resolves to a list of hosts: `seeds[host][nameIndex]`.
   package var seeds: [[[Int]]]
+  /// The end of every seed's name. Identities are hashes of these names, so it decides whose proposal is the least.
+  package var domain = ""
   /// The hosts that have a disk.
   package var disks: [Int] = []
   /// The voters, which get disks too, and the followers; nil without voters.

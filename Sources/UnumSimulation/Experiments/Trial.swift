@@ -138,6 +138,7 @@ extension Trial {
   private var configuration: ClusterConfiguration {
     var configuration = ClusterConfiguration(seed: seed, seeds: (0..<hosts).map { seeds(of: $0) })
     configuration.settings = settings
+    configuration.domain = ".trial\(seed)"
     configuration.disks = disks
     configuration.roles = roles
     configuration.roles?.usesImage = kinds.contains(.clonedDisk)

@@ -120,18 +120,19 @@ import UnumCore
 
   // MARK: Trials
 
-  /// The rules pass for free unless trials reach the states in which an operator must help, and most do not.
-  @Test func `some trials split a cluster or leave it waiting, and the remedies work`() async {
+  /// The first node keeps its value in memory, so the second cluster takes it in if it restarts at a reused address.
+  @Test func `some trials leave a node with a foreign value, and emptying it mends that`() async {
     let summaries = await Parallel.map(Array(1...12 as ClosedRange<UInt64>)) { seed in
-      let kinds: [FaultKind] = [.emptiedDisk, .secondCluster, .triedAlone, .restartOfAll, .oddNames, .writes]
+      let kinds: [FaultKind] = [.emptiedDisk, .secondCluster, .triedAlone, .partition, .writes]
       var trial = Trial(seed: seed, hosts: 3, kinds: kinds, faults: .seconds(20))
-      trial.disks = [0, 1]
+      trial.seedless = 1
+      trial.disks = [1, 2]
       return trial.run()
     }
 
     #expect(summaries.compactMap(\.violation) == [])
-    #expect(summaries.contains { $0.remedies != Remedies() })
-    #expect(summaries.count { $0.remedies == Remedies() } > 6)
+    #expect(summaries.contains { $0.remedies.foreignValues > 0 })
+    #expect(summaries.contains { $0.remedies == Remedies() })
   }
 }
 

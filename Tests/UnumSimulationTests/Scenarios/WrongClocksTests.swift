@@ -137,6 +137,8 @@ extension Action {
   }
 
   private func requireLastingConvergence(of cluster: inout Cluster) throws {
+    // As after a trial, the faults may have left every node without a value, and a seed silent.
+    cluster.remedies = Remedies()
     cluster.settle(within: .seconds(240))
     cluster.run(for: .seconds(60))
     cluster.settle(within: .seconds(120))

@@ -99,9 +99,9 @@ package struct Host: Sendable {
 
   /// Sets the seeds of the next process. A seed's name says which hosts it stands for, because nodes with the same
   /// seeds must propose the same identity, and nodes with other seeds another.
-  mutating func setSeeds(_ seeds: [[Int]]) {
+  mutating func setSeeds(_ seeds: [[Int]], in domain: String) {
     self.seeds = seeds
-    settings.seeds = seeds.map { $0.map(Host.name).joined(separator: "-") }
+    settings.seeds = seeds.map { $0.map(Host.name).joined(separator: "-") + domain }
   }
 
   /// Records the provenance of the stamp that the process shows now.
