@@ -28,7 +28,7 @@ struct TidyTests {
       "Clock", ".random(in", ".shuffled()", ".randomElement", "Hasher", "hashValue", "async ", "await ", "Task",
     ]
     // These names contain a forbidden word, but only stand for readings that the core is given.
-    let exceptions = ["effectiveClock", "latestClock", "ClusterClock", "ClockFault", "isClockSet"]
+    let exceptions = ["effectiveClock", "latestClock", "ClusterClock", "ClockFault", "isClockSet", "maximumClock"]
     Self.expectNoLine(in: "Sources/UnumCore", problem: "not pure") { code in
       guard forbidden.contains(where: code.contains) else { return false }
       let rest = exceptions.reduce(code) { $0.replacing($1, with: "") }

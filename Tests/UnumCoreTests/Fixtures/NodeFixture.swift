@@ -16,6 +16,8 @@ struct Peer: Equatable {
   var version = SoftwareVersion(0, 1, 0)
   var clusterSize: UInt16?
   var stamp = Stamp.initial
+  /// By default the peer has no identity, so it merges with any node.
+  var provenance = Provenance()
   /// The age that the peer states. It does not grow.
   var age = StampAge.unknown
   /// How far the peer's wall clock is ahead of the true time; nil if its datagrams have no clock.
@@ -23,6 +25,7 @@ struct Peer: Equatable {
   var timeLeft: Duration?
   var isAuthoritative = true
   var isBlockedBySeed = false
+  var hasSilentSeed = false
   var isLossy = false
   var alarms: AlarmSet? = []
   /// Authenticates its datagrams to the node under test.
@@ -47,8 +50,10 @@ struct Peer: Equatable {
       address: address, incarnation: incarnation, isAuthoritative: isAuthoritative, isBlockedBySeed: isBlockedBySeed)
     sender.cookie = cookie
     sender.isLossy = isLossy
+    sender.hasSilentSeed = hasSilentSeed
     var message = Message(sender: sender, stamp: stamp, digest: digest, nonce: nonce, body: body, rumours: rumours)
     message.age = age
+    message.provenance = provenance
     message.timeLeft = timeLeft
     if body == .ack { message.alarms = alarms }
     return message
@@ -101,8 +106,8 @@ struct NodeFixture {
   init(
     seed: UInt64 = 1, wall: UInt64 = NodeFixture.wall, address: Address = Peer(0).address, name: String = "self",
     lastSeen: [RememberedMember] = [], expected: [NamedMember] = [],
-    restored: Stamp = .initial, timeLeft: Duration? = nil, votes: VoterRecord? = nil,
-    _ change: (inout Settings) -> Void = { _ in }
+    restored: Stamp = .initial, timeLeft: Duration? = nil, provenance: Provenance = Provenance(),
+    votes: VoterRecord? = nil, _ change: (inout Settings) -> Void = { _ in }
   ) {
     var settings = Settings()
     // The fixture does not simulate TCP connections; see `ConnectionMonitorTests`.
@@ -112,7 +117,7 @@ struct NodeFixture {
     let now = Now(monotonic: Instant(microseconds: 0), wall: wall)
     node = Node(
       identity: identity, settings: settings, seed: seed, key: SecretKey(low: seed, high: 1), now: now,
-      restored: restored, timeLeft: timeLeft, lastSeen: lastSeen, expected: expected,
+      restored: restored, timeLeft: timeLeft, provenance: provenance, lastSeen: lastSeen, expected: expected,
       votes: votes)
     wallAtStart = wall
     _ = handle(.timePassed)
@@ -121,7 +126,9 @@ struct NodeFixture {
   /// A node two seconds after this many peers have joined it.
   static func settled(peers: Int, _ change: (inout Settings) -> Void = { _ in }) -> NodeFixture {
     var fixture = NodeFixture(change)
-    fixture.join((1...peers).map { Peer($0) })
+    let effects = fixture.join((1...peers).map { Peer($0) })
+    // A node with a disk stores its identity when it becomes ready.
+    if !effects.stampsToStore.isEmpty { _ = fixture.handle(.stored) }
     fixture.advance(by: .seconds(2))
     return fixture
   }
@@ -149,9 +156,11 @@ struct NodeFixture {
   var wallAtStart: UInt64
   var now: Now { Now(monotonic: Instant(microseconds: time), wall: wallAtStart &+ UInt64(time)) }
   var status: StatusSnapshot { node.status(at: now) }
-  /// The cluster's hash in the peers' datagrams. It depends on the voters, if there are any.
+  /// The cluster's hash in the peers' datagrams. It depends on the cluster's name and voters.
   var cluster: UInt64 {
-    guard node.settings.voters != nil else { return NodeFixture.cluster }
+    guard node.settings.voters != nil || node.settings.cluster != Settings.defaultCluster else {
+      return NodeFixture.cluster
+    }
     return Hash.of(node.settings.clusterIdentity)
   }
   var ownRecord: Record { node.context.ownRecord }
@@ -339,6 +348,7 @@ extension NodeState {
   static func ready(_ connectivity: Connectivity) -> NodeState {
     var state = NodeState()
     state.waitReason = nil
+    state.isAsking = false
     state.trustsInitialValue = true
     state.connectivity = connectivity
     return state
@@ -376,7 +386,7 @@ extension [Effect] {
   var storedVotes: [VoterRecord] { compactMap { if case .storeVotes(let votes, _, _) = $0 { votes } else { nil } } }
   var published: [Stamp] { compactMap { if case .publish(let stamp) = $0 { stamp } else { nil } } }
   var notifiedMembers: [Address] {
-    compactMap { if case .notify(let target, _) = $0 { target.member } else { nil } }
+    compactMap { if case .notify(let target, _, _) = $0 { target.member } else { nil } }
   }
   var receipts: [Receipt] { results.compactMap { if case .copied(let receipt) = $0 { receipt } else { nil } } }
   var receiptOutcomes: [Receipt.Outcome] { receipts.map(\.outcome) }

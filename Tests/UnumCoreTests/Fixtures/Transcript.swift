@@ -30,6 +30,7 @@ struct Transcript {
     switch command {
     case "show": shown = Set(arguments)
     case "set-seconds": configure(setting: arguments[0], seconds: Int64(arguments[1])!)
+    case "allow-alone": harness.configure = { $0.startsAlone = true }
     case "voters": harness.configure = { $0.voters = VoterSet(arguments) }
     case "start": start(arguments[0], options: arguments.dropFirst())
     case "wipe": harness.wipe(arguments[0])
@@ -136,7 +137,7 @@ struct Transcript {
     case .publishState(let state): ifShown("seat", text(state))
     case .report(.summary): nil
     case .report(let report): ifShown("report", text(report))
-    case .store(let stamp, _): ifShown("store", "stores \(text(stamp))")
+    case .store(let stamp, _, _): ifShown("store", "stores \(text(stamp))")
     case .storeVotes(let record, _, _): shown.contains("store") ? "syncs \(text(record))" : nil
     case .notify, .keepConnections, .dial, .resolve, .accepted, .publishMembers, .publishStatus, .confirmFresh: nil
     }
@@ -158,7 +159,7 @@ struct Transcript {
   private func text(_ state: NodeState) -> String? {
     switch state.unreadyReason {
     case nil: "is ready"
-    case .withoutSeat: "is not ready, because it has no seat"
+    case .withoutSeat: "is not ready, because it has no seat" + (state.isCutOff ? ", and is cut off" : "")
     default: nil
     }
   }
@@ -184,7 +185,7 @@ struct Transcript {
     case .summary: "summary"
     case .stalled(let duration): "was stopped for \(duration.microseconds / 1000) ms"
     case .seedUnresolved(let seed, let failure): "seed \(seed) does not resolve: \(failure)"
-    case .unknownGroup(let address, let member): "has not known \(name(member)), which came with \(name(address))"
+    case .peerRefused(let address): "stays apart from \(name(address))"
     case .note(.sizeTooSmall(let size)): "has more than \(size) members"
     case .consensus(.seated): "has its seat"
     case .consensus(.proposing(let ballot)): "is the proposer of ballot \(ballot)"
@@ -276,7 +277,11 @@ struct Transcript {
   }
 
   private func text(_ result: RequestResult) -> String {
-    if case .done(let stamp) = result { text(stamp) } else { "\(result)" }
+    switch result {
+    case .done(let stamp): text(stamp)
+    case .notReady(.silentSeed(.own(let seed))): "that its seed \(seed) is silent"
+    default: "\(result)"
+    }
   }
 
   /// "7@3" is the value 7 of generation 3. In "7@t2000", the generation is 2000 microseconds after the start.

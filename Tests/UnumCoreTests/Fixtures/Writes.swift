@@ -93,7 +93,7 @@ extension Peer {
 
 extension [Effect] {
   /// The stamps that the node hands to its disk.
-  var stampsToStore: [Stamp] { compactMap { if case .store(let stamp, _) = $0 { stamp } else { nil } } }
+  var stampsToStore: [Stamp] { compactMap { if case .store(let stamp, _, _) = $0 { stamp } else { nil } } }
 
   /// The writes whose waits for copies begin.
   var accepted: [Stamp] { compactMap { if case .accepted(_, let stamp) = $0 { stamp } else { nil } } }

@@ -156,6 +156,8 @@ struct WriteResultTests {
       if ending == .notReady { $0.size = 2 }
     }
     if ending != .notReady { fixture.join([Peer(1)]) }
+    // This ends the sync of the node's identity.
+    if fixture.node.settings.hasDisk { _ = fixture.handle(.stored) }
     fixture.advance(by: .seconds(2))
     var write = Write(.set(1), waitFor: .count(3), timeout: .seconds(1))
     switch ending {

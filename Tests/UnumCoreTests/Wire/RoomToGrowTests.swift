@@ -15,8 +15,12 @@ struct RoomToGrowTests {
   /// Positions in a datagram from an IPv4 sender, without a timer.
   private enum Offset {
     static let headerFlags = 1
-    /// Eight bytes, and then eight of the clock.
-    static let age = 37
+    /// Two words: the identity's upper half with the age, and a byte of flags with the clock.
+    static let words = 37
+    /// Six bytes.
+    static let age = 39
+    static let moreFlags = 45
+    static let identityLow = 77
     /// Two bytes. The first one also holds flags.
     static let bodySize = 86
     static let body = 88
@@ -72,58 +76,96 @@ struct RoomToGrowTests {
   @Test(arguments: [
     (offset: Offset.headerFlags, unusedBits: [2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
+    (offset: Offset.moreFlags, unusedBits: [3, 4, 5]),
     (offset: Offset.bodySize, unusedBits: [5]),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
     for message in Self.messages { Self.expectFlagRules(at: offset, unusedBits: unusedBits, in: message) }
   }
 
-  @Test func `a flag in the header says that the age and the clock are valid`() {
+  @Test func `a flag in the header says that the fields which 0.1.0 lacks are valid`() {
     let flag: UInt8 = 0b10
-    for message in Self.messages {
-      var withoutBoth = message
-      withoutBoth.age = .unknown
-      withoutBoth.clock = 0
+    for var message in Self.messages {
+      var withoutFields = message
+      withoutFields.age = .unknown
+      withoutFields.clock = 0
+      message.provenance = Provenance(identity: .max, isWrittenAlone: true)
+      message.sender.hasSilentSeed = true
 
       #expect(Wire.encode(message, cluster: Self.cluster)[Offset.headerFlags] & flag == flag)
-      #expect(Self.decode(message) { $0[Offset.headerFlags] &= ~flag } == .success(withoutBoth))
+      #expect(Self.decode(message) { $0[Offset.headerFlags] &= ~flag } == .success(withoutFields))
     }
   }
 
-  @Test(arguments: [false, true]) func `the age and the clock have their places`(isKnown: Bool) {
+  @Test func `without that flag, no byte in those fields is taken for a critical flag`() {
+    let result = Self.decode(Peer(1).message(.gossip)) {
+      $0[Offset.headerFlags] = 0
+      $0[Offset.moreFlags] = 0xFF
+    }
+
+    #expect(result == .success(Peer(1).message(.gossip)))
+  }
+
+  @Test(arguments: 0..<8 as Range<UInt8>)
+  func `the identity, the age, the clock and their flags have their places`(flags: UInt8) throws {
     var message = Peer(1).message(.gossip)
-    message.age = StampAge(duration: .microseconds(0x0102), isKnown: isKnown)
-    message.clock = 0x0304
-    let age: UInt64 = isKnown ? 1 << 63 | 0x0102 : 0x0102
+    message.age = StampAge(duration: .microseconds(0x1112_1314_1516), isKnown: flags & 1 != 0)
+    message.provenance = Provenance(identity: 0xA1A2_A3A4, isWrittenAlone: flags & 2 != 0)
+    message.sender.hasSilentSeed = flags & 4 != 0
+    message.clock = 0x21_2223_2425_2627
+    let expected: [UInt8] = [
+      0xA1, 0xA2, 0x11, 0x12, 0x13, 0x14, 0x15, 0x16, flags, 0x21, 0x22, 0x23, 0x24, 0x25, 0x26, 0x27,
+    ]
 
     let bytes = Wire.encode(message, cluster: Self.cluster)
 
-    #expect(Array(bytes[Offset.age..<Offset.age + 16]) == age.bigEndianBytes + message.clock.bigEndianBytes)
+    #expect(Array(bytes[Offset.words..<Offset.words + 16]) == expected)
+    #expect(Array(bytes[Offset.identityLow..<Offset.identityLow + 2]) == [0xA3, 0xA4])
+    #expect(try Wire.decode(bytes, cluster: Self.cluster) == message)
+  }
+
+  /// Such a value must neither wrap around, nor spill into the identity or the flags.
+  @Test(arguments: [0, 1, 1 << 58] as [UInt64])
+  func `an age or a clock beyond its field is sent as the greatest that fits`(excess: UInt64) throws {
+    var greatest = Peer(1).message(.gossip)
+    greatest.age = .atLeast(.microseconds(0xFFFF_FFFF_FFFF))
+    greatest.clock = 0xFF_FFFF_FFFF_FFFF
+    var message = greatest
+    message.age.duration += .microseconds(excess)
+    message.clock += excess
+
+    let bytes = Wire.encode(message, cluster: Self.cluster)
+
+    #expect(try Wire.decode(bytes, cluster: Self.cluster) == greatest)
   }
 
   @Test func `an absurd age is capped, so that it does not wrap around as it grows`() {
     var fixture = NodeFixture.settled(peers: 1)
     let bytes = Self.encode(Peer(1).holding(fixture.stamp(1)).message(.gossip)) {
-      $0.replaceSubrange(Offset.age..<Offset.age + 8, with: UInt64.max.bigEndianBytes)
+      $0.replaceSubrange(Offset.age..<Offset.moreFlags, with: repeatElement(0xFF, count: 6))
+      $0[Offset.moreFlags] = Wire.knownAgeFlag
     }
 
     _ = fixture.handle(.received(bytes, from: Peer(1).address))
     fixture.advance(by: .seconds(1))
 
-    #expect(fixture.ack?.age == .known(.microseconds(Stamp.maximumGeneration)))
+    #expect(fixture.ack?.age == .known(.microseconds(0xFFFF_FFFF_FFFF)))
   }
 
-  @Test(arguments: [0, 1 << 62, UInt64(Int64.max), 1 << 63, .max] as [UInt64])
+  @Test(arguments: [0, 1 << 47, 1 << 55, 1 << 56 - 1, .max] as [UInt64])
   func `no age and no clock crashes a node, or leaves it unwritable`(word: UInt64) throws {
     var fixture = NodeFixture.settled(peers: 1)
     fixture.responding = []
     let ping = try fixture.advance(untilSent: .ping, within: .seconds(5))
     let ack = Peer(1).holding(fixture.stamp(1, in: .seconds(60))).message(.ack, nonce: ping.message.nonce)
     let bytes = Self.encode(ack) {
-      $0.replaceSubrange(Offset.age..<Offset.age + 16, with: word.bigEndianBytes + word.bigEndianBytes)
+      $0.replaceSubrange(Offset.words..<Offset.words + 16, with: word.bigEndianBytes + word.bigEndianBytes)
+      // A critical flag would only get the datagram dropped.
+      $0[Offset.moreFlags] &= Wire.knownAgeFlag
     }
 
     _ = fixture.handle(.received(bytes, from: Peer(1).address))
+    #expect(fixture.node.stamp == ack.stamp)
     fixture.advance(by: .seconds(1))
     #expect(fixture.ack != nil)
 

@@ -249,6 +249,35 @@ struct DiskFormatTests {
     #expect(try read(file).get().votes == votes)
   }
 
+  @Test(arguments: [0, 0xA1A2_A3A4, .max] as [UInt32], [false, true])
+  func `the provenance is read back, also after a start has repeated the record`(identity: UInt32, isAlone: Bool) throws
+  {
+    let provenance = Provenance(identity: identity, isWrittenAlone: isAlone)
+    var (store, file) = makeStore(records: 1)
+
+    write(store.next(stamp(1), provenance: provenance), to: &file)
+    #expect(try read(file).get().provenance == provenance)
+
+    write(store.repeatLast(identityLow: 10, identityHigh: 7), to: &file)
+    #expect(try read(file).get().provenance == provenance)
+
+    write(store.next(stamp(2)), to: &file)
+    #expect(try read(file).get().provenance == Provenance())
+  }
+
+  @Test func `the provenance takes only the bytes that 0.1.0 wrote as zeros`() {
+    var plain = makeStore(records: 1).store
+    var marked = plain
+    var expected = plain.next(stamp(1)).block
+    // The disk's words are little-endian.
+    expected.replaceSubrange(456..<465, with: [0xA4, 0xA3, 0xA2, 0xA1, 0, 0, 0, 0, 1])
+
+    let block = marked.next(stamp(1), provenance: Provenance(identity: 0xA1A2_A3A4, isWrittenAlone: true)).block
+
+    let checksumOffset = 504
+    #expect(block[..<checksumOffset] == expected[..<checksumOffset])
+  }
+
   @Test func `a file of another length is refused`() {
     let file = makeStore(records: 2).file
     let wholeSectors = Array(stride(from: 0, to: file.count, by: 512))
@@ -296,7 +325,7 @@ struct DiskFormatTests {
   }
 
   @Test func `a record is zero where later versions will write more`() {
-    // The bytes between the stamp and the checksum. This record has no votes and no timer.
+    // The bytes between the stamp and the checksum. This record has no votes, no timer and no provenance.
     let file = makeStore(records: 3).file
     let reservedBytes = file[56..<504]
     #expect(reservedBytes.allSatisfy { $0 == 0 })

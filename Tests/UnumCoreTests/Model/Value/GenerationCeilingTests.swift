@@ -87,7 +87,8 @@ struct GenerationCeilingTests {
   @Test func `a false age takes no write above the ceiling of notifies`() {
     var fixture = NodeFixture.settled(peers: 1)
 
-    fixture.receiveGossip(fixture.stamp(1, in: .seconds(60)), age: .known(.microseconds(60 * Self.year)))
+    let held = fixture.stamp(1, in: .microseconds(24 * Self.year))
+    fixture.receiveGossip(held, age: .known(.microseconds(8 * Self.year)))
 
     #expect(fixture.nextGeneration == fixture.generation() + 25 * Self.year)
   }

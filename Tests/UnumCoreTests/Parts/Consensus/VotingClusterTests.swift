@@ -212,7 +212,7 @@ struct VotingClusterTests {
     #expect(effects.results == [done(increment: 4)])
   }
 
-  @Test func `a new disk is ready only with its seat, and tells others the value meanwhile`() {
+  @Test func `a new disk is ready only with its seat, and passes on the value meanwhile without vouching for it`() {
     var harness = cluster()
     harness.increment(at: "a")
     for name in ["a", "c"] { harness.crash(name) }
@@ -226,9 +226,12 @@ struct VotingClusterTests {
     harness.run(.milliseconds(100))
     #expect(harness["b"].state.awaitsSeat)
     #expect(harness["b"].state.isCutOff)
-    // g has the value, but is `.cutOff` because most voters are down.
-    #expect(harness["g"].state == .ready(.cutOff))
     #expect(harness["g"].stamp.value == Stamp.initial.value + 1)
+    #expect(harness["g"].state.unreadyReason == .starting)
+
+    // g waits to the end, and is then `.cutOff` because most voters are down.
+    harness.run(.seconds(3))
+    #expect(harness["g"].state == .ready(.cutOff))
 
     for name in ["a", "c"] { harness.start(name, seeds: ["b"]) }
     let becameReady = harness.run(atMost: .seconds(5)) { $0["b"].state == .ready(.synchronised) }

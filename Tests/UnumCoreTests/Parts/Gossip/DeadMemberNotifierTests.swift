@@ -51,7 +51,8 @@ struct DeadMemberNotifierTests {
     let effects = fixture.advance(by: .seconds(2))
 
     let target = NotifyTarget(dead, http: dead.with(port: 8080), asksForAddress: true)
-    #expect(effects.contains(.notify(target, fixture.node.stamp)))
+    let stamp = fixture.node.stamp
+    #expect(effects.contains(.notify(target, stamp, provenance: fixture.node.provenance(of: stamp))))
   }
 
   /// A web server states no address. Another node states its own, as does the member after a restart at another port.

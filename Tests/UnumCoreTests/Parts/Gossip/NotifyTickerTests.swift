@@ -16,7 +16,7 @@ struct NotifyTickerTests {
 
     var notifies: [(at: Int, target: NotifyTarget, stamp: Stamp)] = []
     for (time, effect) in fixture.timeline(.seconds(6)) {
-      if case .notify(let target, let stamp) = effect { notifies.append((time, target, stamp)) }
+      if case .notify(let target, let stamp, _) = effect { notifies.append((time, target, stamp)) }
     }
 
     #expect(notifies.count == 6, "three rounds, each to two members")
@@ -76,7 +76,7 @@ struct NotifyTickerTests {
     var generator = Generator(seed: 1)
     var outbox = Outbox()
 
-    _ = ticker.tick(.initial, context, using: &generator, into: &outbox)
+    _ = ticker.tick(.initial, Provenance(), context, using: &generator, into: &outbox)
 
     #expect(outbox.effects.notifiedMembers == [Peer(1).address])
   }

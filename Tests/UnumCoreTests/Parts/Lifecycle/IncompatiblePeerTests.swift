@@ -25,6 +25,9 @@ struct IncompatiblePeerTests {
     return fixture
   }
 
+  /// The same node in a cluster of one, which does not wait for a seed that is merely silent.
+  private static func fixtureWithSize() -> NodeFixture { fixture { $0.size = 1 } }
+
   /// The seed sends this now, and then every second for so long.
   @discardableResult
   private static func receive(_ bytes: [UInt8], on fixture: inout NodeFixture, seconds: Int = 0) -> [Effect] {
@@ -88,13 +91,13 @@ struct IncompatiblePeerTests {
   }
 
   @Test func `a node that became ready alone stays ready, and reports the incompatible seed`() {
-    var fixture = Self.fixture()
+    var fixture = Self.fixtureWithSize()
     fixture.advance(by: .seconds(4))
 
     Self.receive(Self.otherVersion, on: &fixture)
 
     #expect(fixture.node.health.incompatiblePeer == IncompatiblePeer(.version(9), Self.seed.address))
-    #expect(fixture.node.state == .ready(.cutOff))
+    #expect(fixture.node.state == .ready(.first))
   }
 
   @Test func `a node with a value from its disk becomes ready beside a seed of another version`() {
@@ -123,12 +126,12 @@ struct IncompatiblePeerTests {
   }
 
   @Test func `an incompatible peer that is not a seed does not block a node`() {
-    var fixture = Self.fixture()
+    var fixture = Self.fixtureWithSize()
 
     for _ in 0..<2 { _ = fixture.handle(.received(Self.otherVersion, from: Peer(2).address)) }
     fixture.advance(by: .seconds(4))
 
-    #expect(fixture.node.state == .ready(.cutOff))
+    #expect(fixture.node.state == .ready(.first))
     #expect(fixture.node.health.incompatiblePeer == nil)
   }
 
@@ -166,6 +169,7 @@ struct IncompatiblePeerTests {
     // A compatible node replaces the seed, and advertises that other address.
     let laterJoins = fixture.advance(by: .seconds(2)).sent(.join, to: Self.seed.address)
     let nonce = try #require(laterJoins.last).message.nonce
+    fixture.join([Peer(2).nonAuthoritative])
     fixture.receive(.ack, from: Peer(2).nonAuthoritative, source: Self.seed.address, nonce: nonce)
     fixture.advance(by: .seconds(3))
     #expect(fixture.node.state.unreadyReason == nil)
@@ -188,7 +192,7 @@ struct IncompatiblePeerTests {
   }
 
   @Test func `an incompatible peer counts for ten seconds, and its seed is asked every second meanwhile`() {
-    var fixture = Self.fixture()
+    var fixture = Self.fixtureWithSize()
     let member = Peer(2).nonAuthoritative
     fixture.join([member])
     // The seed responds just before the node's wait would end.
@@ -302,7 +306,7 @@ struct IncompatiblePeerTests {
   }
 
   @Test func `a node that waits for a blocked member goes on when that member is no longer blocked`() {
-    var fixture = Self.fixture()
+    var fixture = Self.fixtureWithSize()
     var member = Peer(3).nonAuthoritative
     member.isBlockedBySeed = true
 
@@ -332,17 +336,17 @@ struct IncompatiblePeerTests {
 
     var forged = Peer(4).message(.gossip)
     forged.sender.isBlockedBySeed = true
-    var other = Self.fixture()
+    var other = Self.fixtureWithSize()
     // The flag comes from a peer that is not a member, and not even from its address.
     other.receive(message: forged, source: Peer(9).address)
     other.advance(by: .seconds(4))
-    #expect(other.node.state == .ready(.cutOff))
+    #expect(other.node.state == .ready(.first))
   }
 
   @Test func `a newcomer with a wrong seed does not stop a cluster in which nobody has written`() {
     // `first` still waits, but has no seeds. `alone` has given up waiting for its seed.
     var first = NodeFixture()
-    var alone = Self.fixture()
+    var alone = Self.fixtureWithSize()
     alone.advance(by: .seconds(4))
     var newcomer = Peer(3).nonAuthoritative
     newcomer.isBlockedBySeed = true

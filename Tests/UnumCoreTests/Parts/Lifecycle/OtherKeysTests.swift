@@ -11,8 +11,11 @@ struct OtherKeysTests {
   private static let seed = Peer(1)
 
   /// A node whose only seed has just been looked up, and does not respond.
-  private static func fixture() -> NodeFixture {
-    var fixture = NodeFixture { $0.seeds = ["seed"] }
+  private static func fixture(size: Int? = nil) -> NodeFixture {
+    var fixture = NodeFixture {
+      $0.seeds = ["seed"]
+      $0.size = size
+    }
     fixture.resolveSeed(to: [seed.address])
     return fixture
   }
@@ -46,11 +49,11 @@ struct OtherKeysTests {
   @Test(arguments: reasons) func `a forged seed address cannot stop a node that already serves`(
     _ reason: DropReason, _ incompatibility: IncompatiblePeer.Reason
   ) {
-    var fixture = Self.fixture()
+    var fixture = Self.fixture(size: 1)
     fixture.advance(by: .seconds(11))
 
     for _ in 0..<100 { _ = fixture.handle(.datagramDropped(reason, from: Self.seed.address)) }
-    #expect(fixture.node.state == .ready(.cutOff))
+    #expect(fixture.node.state == .ready(.first))
 
     let write = fixture.requestSet(1)
     #expect(write.results == [.done(fixture.stamp(1))])

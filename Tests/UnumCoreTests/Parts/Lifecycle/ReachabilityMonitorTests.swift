@@ -19,6 +19,14 @@ struct ReachabilityMonitorTests {
     return fixture
   }
 
+  /// A node without a value that does not wait for its silent seed, because it is in a cluster of one.
+  private static func fixtureWithSize() -> NodeFixture {
+    NodeFixture {
+      $0.seeds = ["seed"]
+      $0.size = 1
+    }
+  }
+
   /// Advances while a peer responds to each join with a notice, 600 ms later.
   @discardableResult
   private static func refuseJoins(
@@ -312,7 +320,7 @@ struct ReachabilityMonitorTests {
   }
 
   @Test func `a node whose address is refused throughout its wait does not trust its initial value`() {
-    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    var fixture = Self.fixtureWithSize()
 
     for _ in 0..<12 {
       let nonce = Self.sendJoin(to: Peer(1), from: &fixture)
@@ -371,7 +379,7 @@ struct ReachabilityMonitorTests {
   }
 
   @Test func `a node that went on alone stops trusting its initial value when its seed refuses its address`() {
-    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    var fixture = Self.fixtureWithSize()
     fixture.resolveSeed(to: [Peer(1).address])
     fixture.advance(by: .seconds(4))
     #expect(fixture.node.state.trustsInitialValue)
@@ -392,7 +400,7 @@ struct ReachabilityMonitorTests {
   }
 
   @Test func `a node whose address is refused takes no forced write before it has been told the value`() {
-    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    var fixture = Self.fixtureWithSize()
     fixture.resolveSeed(to: [Peer(2).address])
     fixture.advance(by: .seconds(4))
     var startingPeer = Peer(1)
@@ -406,14 +414,16 @@ struct ReachabilityMonitorTests {
   }
 
   @Test func `readiness is published at each change, and only then`() {
-    var fixture = NodeFixture { $0.seeds = ["seed"] }
+    var fixture = NodeFixture(restored: .earlierWrite) { $0.seeds = ["seed"] }
     #expect(fixture.node.state.unreadyReason == .starting)
 
     let afterLookUp = fixture.resolveSeed(to: [Peer(1).address])
     #expect(afterLookUp.states.isEmpty)
 
     let afterWait = fixture.advance(by: .seconds(4))
-    #expect(afterWait.states.map(\.readiness) == [.cutOff])
+    // The first change is that readers get the disk's value.
+    #expect(afterWait.states.map(\.readiness) == [.starting, .cutOff])
+    #expect(afterWait.states.first?.withholdsValue == false)
 
     let whileReady = fixture.advance(by: .seconds(4))
     #expect(whileReady.states.isEmpty)

@@ -3,7 +3,8 @@
 // A starting node waits for the cluster's value, and is *authoritative* once that wait is over. The wait ends when an
 // authoritative member sends its stamp, or 3 s after the seeds' first look-up (1.5 s without seeds). A ready node is
 // `.synchronised` with its members, `.first` if it needs none, or `.cutOff` if it is cut off. `size` is the configured
-// size of the cluster, and a majority includes the node itself.
+// size of the cluster, and a majority includes the node itself. `SilentSeedTests` covers a node that has
+// neither a value nor a size, and whose seed is silent.
 
 import Testing
 
@@ -14,9 +15,9 @@ struct ReadinessGateTests {
   private static let stored = Stamp(generation: 1, value: 7)
 
   /// A node with so many seeds, none of which has been looked up.
-  private static func fixture(seeds: Int) -> NodeFixture {
+  private static func fixture(seeds: Int, restored: Stamp = .initial) -> NodeFixture {
     let names = (0..<seeds).map { "seed\($0)" }
-    return NodeFixture { $0.seeds = names }
+    return NodeFixture(restored: restored) { $0.seeds = names }
   }
 
   /// A node whose only seed has just been looked up, and is silent.
@@ -151,7 +152,7 @@ struct ReadinessGateTests {
 
   @Test(arguments: [nil, "no such host"])
   func `a node waits for three seconds from the end of the slowest first look-up`(failure: String?) {
-    var fixture = Self.fixture(seeds: 2)
+    var fixture = Self.fixture(seeds: 2, restored: Self.stored)
 
     fixture.resolveSeed(to: [Peer(1).address])
     let duringLookUp = fixture.advance(by: .seconds(10))
@@ -169,7 +170,7 @@ struct ReadinessGateTests {
   }
 
   @Test(arguments: [false, true]) func `a node waits for 30 s at most`(isLookedUp: Bool) {
-    var fixture = Self.fixture(seeds: 1)
+    var fixture = Self.fixture(seeds: 1, restored: Self.stored)
     fixture.advance(by: .seconds(29))
 
     if isLookedUp { fixture.resolveSeed(to: [Peer(1).address]) }
@@ -325,7 +326,7 @@ struct ReadinessGateTests {
   }
 
   @Test func `a write that waits is accepted after 3 s if no seed responds, and later ones never wait`() {
-    var fixture = Self.lookedUp()
+    var fixture = Self.lookedUp(restored: Self.stored)
 
     let earlyWrite = fixture.requestSet(7)
     #expect(earlyWrite.results.isEmpty)
@@ -399,7 +400,7 @@ struct ReadinessGateTests {
   }
 
   @Test func `a node whose disk fails while it waits serves nobody until the wait is over`() {
-    var fixture = Self.lookedUp { $0.hasDisk = true }
+    var fixture = Self.lookedUp(restored: Self.stored) { $0.hasDisk = true }
 
     _ = fixture.handle(.storeFailed("x"))
     #expect(fixture.node.state.readiness == .unready)

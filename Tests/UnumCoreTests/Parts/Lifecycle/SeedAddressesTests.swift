@@ -189,7 +189,8 @@ struct SeedAddressesTests {
   func `a node is the first only if every address of its seed leads back to itself`(
     silentAddresses: [Address], connectivity: Connectivity
   ) {
-    var fixture = NodeFixture { $0.seeds = ["service"] }
+    // Without a value, the node would go on waiting for a silent address.
+    var fixture = NodeFixture(restored: .earlierWrite) { $0.seeds = ["service"] }
     let ownAddresses = addresses(1...40)
 
     let firstLookUp = fixture.resolveSeed(to: ownAddresses + silentAddresses)

@@ -208,6 +208,41 @@ struct CopyWaitsTests {
     #expect(receipt.behind == ["p3"])
   }
 
+  /// A dead member may be cut off, and serve another value.
+  @Test func `without a size, a wait for all counts the dead until they are replaced, but not those that left`() throws
+  {
+    var fixture = NodeFixture.settled(peers: 3)
+    // p2 leaves, and p3 dies.
+    fixture.responding.removeLast(2)
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    fixture.advance(by: .seconds(30))
+
+    var effects = fixture.writeAndWait(for: .all, within: .seconds(1)) + fixture.advance(by: .seconds(1))
+    let withDead = try #require(effects.receipts.first)
+    #expect(withDead.outcome == .tooFewCopies)
+    #expect(withDead.copies == 2)
+    #expect(withDead.needed == 3)
+
+    fixture.join([Peer(13, named: "p3").inNextIncarnation])
+    effects = fixture.writeAndWait(for: .all, within: .seconds(1), id: 2) + fixture.advance(by: .seconds(1))
+    let withSuccessor = try #require(effects.receipts.first)
+    #expect(withSuccessor.outcome == .copied)
+    #expect(withSuccessor.needed == 3)
+  }
+
+  /// A restarted node lists none of the members that it remembers.
+  @Test(arguments: [false, true])
+  func `without a size, a node that is cut off is not all by itself`(remembersMember: Bool) throws {
+    var fixture = NodeFixture(lastSeen: remembersMember ? [RememberedMember(address: Peer(1).address, lost: nil)] : [])
+    fixture.advance(by: .seconds(2))
+
+    let effects = fixture.writeAndWait(for: .all, within: .seconds(1)) + fixture.advance(by: .seconds(1))
+
+    let receipt = try #require(effects.receipts.first)
+    #expect(receipt.outcome == (remembersMember ? .tooFewCopies : .copied))
+    #expect(receipt.needed == (remembersMember ? 2 : 1))
+  }
+
   @Test func `a node that restarts at a new address does not count twice`() throws {
     var fixture = startWait(.majority, responding: 1, within: .milliseconds(300)).fixture
 

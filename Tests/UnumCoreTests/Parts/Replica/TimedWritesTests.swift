@@ -24,7 +24,7 @@ extension [Effect] {
   /// The time left on the timer in each write to the disk.
   fileprivate var storedTimes: [Duration?] {
     var times: [Duration?] = []
-    for case .store(_, let timeLeft) in self { times.append(timeLeft) }
+    for case .store(_, let timeLeft, _) in self { times.append(timeLeft) }
     return times
   }
 }
