@@ -69,9 +69,9 @@ def test_new_nodes_have_no_value_until_the_seed_of_their_chain_is_back(hosts):
     third = hosts[2].start_with_defaults(second.address)
     fourth = hosts[3].start_with_defaults(third.address)
 
-    causes = {second: f"its seed {seed.address}", third: f"a seed of {second.name}", fourth: "a seed of "}
-    for node, cause in causes.items():
-        until(lambda: cause in node.ask("GET /readyz").text)
+    members_seed = f"a seed of {second.name}"
+    causes = {second: f"its seed {seed.address}", third: members_seed, fourth: members_seed}
+    until(lambda: all("does not answer" in node.ask("GET /readyz").text for node in causes))
     # All requests wait at the same time.
     lines = ["GET /get", "POST /set/0"]
     requests = [(node, node.connect().send(line, ACCEPT_JSON)) for node in causes for line in lines]
