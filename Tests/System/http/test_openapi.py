@@ -297,7 +297,7 @@ parameters = { "query.after" = "0.42", "query.wait" = "10ms", "query.linearizabl
 # Other programs send notifies too, so a node ignores parameters that it does not need there.
 [[operations]]
 include-path-regex = "^/notify"
-parameters = { "query.format" = "json" }
+parameters = { "query.format" = "json", "query.alone" = "false" }
 
 [[operations]]
 include-path-regex = "^/set"

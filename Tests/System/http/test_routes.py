@@ -13,7 +13,7 @@ from unittest.mock import ANY
 import pytest
 
 from unum_harness.client import ACCEPT_JSON, Problem
-from unum_harness.stamp import Timer
+from unum_harness.stamp import Stamp, Timer
 from unum_harness.waiting import until
 
 INT64_MIN = -(2**63)
@@ -72,6 +72,21 @@ def test_a_notify_is_merged_and_logged_with_its_notifier(start):
     until(lambda: re.search(r"NewVal: 7 Gen: 3 Notifier: .?a b", node.log()))
     name_cut_to_64_bytes = "é" * 32
     until(lambda: f"Notifier: {name_cut_to_64_bytes} client=" in node.log())
+
+
+@pytest.mark.parametrize("query", ["identity=1", "identity=0&alone=true"], ids=["another identity", "written alone"])
+def test_a_members_notify_with_another_clusters_value_is_refused(start, query):
+    node = start().await_writable()
+    own = node.write(0)
+    later = Stamp(own.generation + 1, value=1)
+    notify = f"POST /notify/{later.value}/{later.generation}"
+
+    assert node.ask(f"{notify}?{query}", ACCEPT_JSON).problem == Problem(409, "other_cluster")
+    assert node.stamp() == own
+
+    # A member without an identity merges with anybody.
+    assert node.ask(f"{notify}?identity=0").status == 200
+    assert node.stamp() == later
 
 
 def test_only_a_successful_post_of_a_notify_gets_minimal_headers(node):
@@ -136,6 +151,9 @@ REQUESTS_BY_PROBLEM = {
         "POST /notify/x/3",
         "POST /notify/7/x",
         "POST /notify/7/-1",
+        "POST /notify/7/3?identity=x",
+        "POST /notify/7/3?identity=100000000",
+        "POST /notify/7/3?identity=0&alone=x",
         f"POST /notify/7/{2**64}",
         f"POST /notify/{INT64_MAX + 1}/3",
         f"POST /notify/7/{LATER_GENERATION}?wait=all",

@@ -414,27 +414,31 @@ def test_a_waiting_write_is_unknown_if_a_stamp_without_an_age_replaces_it(node):
     assert writer.response().problem == Problem(504, "unknown")
 
 
+# Nodes that were written apart merge only if they have been given the same cluster name.
+NAMED = ["--cluster", "shop"]
+
+
 def test_a_waiting_write_fails_if_it_loses_to_an_earlier_write(start):
     # Only a generation that is ahead of the clock lets an earlier write win.
-    ahead = start(without_size=True)
+    ahead = start(*NAMED, without_size=True)
     notify(ahead, Stamp(generation_at(time.time() + 3600), value=1))
     earlier = until(lambda: ahead.write(0))
-    node = start(without_size=True).await_writable()
+    node = start(*NAMED, without_size=True).await_writable()
     writer = send_waiting_write(node, "POST /set/1?wait=3&timeout=300s")
 
-    start("--join", f"{ahead.address},{node.address}")
+    start(*NAMED, "--join", f"{ahead.address},{node.address}")
 
     assert writer.response().problem == Problem(409, "overwritten")
     assert node.stamp() == earlier
 
 
 def test_a_waiting_write_counts_members_that_hold_a_later_write(start):
-    node = start(without_size=True).await_writable()
+    node = start(*NAMED, without_size=True).await_writable()
     writer = send_waiting_write(node, "POST /set/1?wait=3&timeout=300s")
-    other = start(without_size=True)
+    other = start(*NAMED, without_size=True)
     later = until(lambda: other.write(0))
 
-    start("--join", f"{other.address},{node.address}")
+    start(*NAMED, "--join", f"{other.address},{node.address}")
 
     assert writer.response().status == 200
     until(lambda: node.stamp() == later)

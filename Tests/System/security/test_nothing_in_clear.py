@@ -31,7 +31,7 @@ NEW_KEY = base64.b64encode(secrets.token_bytes(32)).decode()
 ADMIN_TOKEN = "x" * 24
 ADMIN = f"Authorization: Bearer {ADMIN_TOKEN}"
 TOKENS = f"read {'r' * 24}\nadmin {ADMIN_TOKEN}\n"
-ENCRYPTED_NOTIFY_SIZE = 167
+ENCRYPTED_NOTIFY_SIZE = 172
 
 # The captured traffic must show none of these. They are long, so that random bytes do not contain them by chance.
 CLUSTER_NAME = "payments"
@@ -208,6 +208,11 @@ def encrypted_notify(
     return cluster_hash(cluster).to_bytes(8, "big") + salt + nonce + ciphertext
 
 
+def provenance(identity=0, is_written_alone=False):
+    """What a member appends to the plaintext. Nodes of 0.1.0 append nothing, and count as outsiders."""
+    return struct.pack(">I ?", identity, is_written_alone)
+
+
 def post_notify(node, body):
     """Returns the response's status, and asserts that the response reveals nothing else."""
     headers = ["Content-Type: application/octet-stream", f"Content-Length: {len(body)}"]
@@ -234,11 +239,24 @@ def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
     assert node.stamp() == Stamp(generation=0, value=42)
 
     # A later version may append fields. A replay is accepted, but changes nothing.
-    newer = encrypted_notify(value=8, generation=9, extra_plaintext=b"of a later version")
+    newer = encrypted_notify(value=8, generation=9, extra_plaintext=provenance() + b"of a later version")
     for body in valid, newer, valid:
         assert post_notify(node, body) == 200
     assert node.stamp() == Stamp(generation=9, value=8)
     until(lambda: "NewVal: 8 Gen: 9 Notifier: far" in node.log())
+
+
+def test_an_encrypted_notify_with_another_clusters_value_is_refused(start):
+    node = start(keys=KEY).await_writable()
+    own = node.write(0)
+    later = {"value": 1, "generation": own.generation + 1}
+
+    for other_cluster in provenance(identity=1), provenance(is_written_alone=True):
+        assert post_notify(node, encrypted_notify(**later, extra_plaintext=other_cluster)) == 409
+    assert node.stamp() == own
+
+    assert post_notify(node, encrypted_notify(**later, extra_plaintext=provenance())) == 200
+    assert node.stamp() == Stamp(**later)
 
 
 def test_a_node_without_a_key_refuses_an_encrypted_notify(start):

@@ -304,9 +304,14 @@ def test_only_the_last_write_is_reported_as_unknown_if_a_stamp_without_an_age_re
 # The commands
 
 
+def start_side(start, *options):
+    """Starts a node for one side of a partition. Without a cluster name, written sides would stay apart for good."""
+    return start("--cluster", "shop", *options, tokens=TOKENS, without_size=True)
+
+
 def start_bridge(start, one, two):
     """Starts a third node that joins two separate nodes, which has the effect of healing a partition."""
-    bridge = start("--join", f"{one.address},{two.address}", tokens=TOKENS)
+    bridge = start_side(start, "--join", f"{one.address},{two.address}")
     until(lambda: len(bridge.alive_addresses()) == 3)
     return bridge
 
@@ -348,8 +353,8 @@ def check_https_address_prevents_cleartext_requests_to_members(node):
 
 
 def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition_in_the_order_of_time(start):
-    n1 = start(tokens=TOKENS, without_size=True)
-    n2 = start(tokens=TOKENS, without_size=True)
+    n1 = start_side(start)
+    n2 = start_side(start)
     writes = [
         post(n2, "/set/3", AS_ROOT, source=2),
         post(n1, "/set/5", AS_ALICE),
@@ -382,8 +387,8 @@ def test_the_history_command_merges_the_writes_of_both_sides_of_a_partition_in_t
 
 
 def test_a_write_that_loses_to_an_earlier_one_is_reported_as_overwritten(start):
-    n1 = start(tokens=TOKENS, without_size=True)
-    n2 = start(tokens=TOKENS, without_size=True)
+    n1 = start_side(start)
+    n2 = start_side(start)
     # Only a generation that is ahead of the clock lets an earlier write win.
     notify(n2, Stamp(generation_at(time.time() + 3600), value=1), AS_ROOT)
     earlier = post(n2, "/set/0", AS_ROOT)
@@ -480,8 +485,8 @@ def test_a_long_member_table_lists_departed_members_only_on_request(start):
 
 
 def test_a_write_between_another_writers_repetitions_keeps_its_token_name(start):
-    n1 = start(tokens=TOKENS, without_size=True).await_writable(AS_ALICE)
-    n2 = start(tokens=TOKENS, without_size=True).await_writable(AS_UNNAMED)
+    n1 = start_side(start).await_writable(AS_ALICE)
+    n2 = start_side(start).await_writable(AS_UNNAMED)
     # One side of a partition repeats 42. The other side writes 0, and then learns of root's write.
     interruption = post(n2, "/set/0", AS_UNNAMED)
     _, by_root, by_alice = [post(n1, "/set/42", writer) for writer in (AS_ALICE, AS_ROOT, AS_ALICE)]
