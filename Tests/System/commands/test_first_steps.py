@@ -59,7 +59,6 @@ def test_a_local_cluster_serves_other_hosts_if_its_address_says_so(network, http
     client.run(f"{PROGRAM} set 5 --wait all 10.0.0.1:8080")
 
     assert client.run(f"{PROGRAM} get 10.0.0.1:8081") == "5"
-    until(lambda: "unum serve --token-file" in local.log())
 
 
 def test_a_local_cluster_does_not_wait_for_members_of_an_earlier_run(host):

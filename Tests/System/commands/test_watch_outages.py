@@ -71,6 +71,21 @@ def test_a_watch_without_a_node_tells_systemd_that_it_has_started_and_why_it_fai
     until(lambda: watch.output().endswith("the watch follows the cluster again\n"))
 
 
+def test_a_watch_begins_at_once_with_the_value_of_an_unready_node(host, spawn, file, systemd):
+    # The node has got a value, but waits for a majority. The file is older still.
+    node = host.start("--size", "3")
+    node.ask("POST /notify/1/9")
+    until(lambda: node.value() == "1")
+    file.write_text("0\n")
+
+    spawn(f"watch --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
+
+    # The unit that is ordered after the watch must find that value.
+    until(lambda: systemd.receive().startswith("READY=1"))
+    assert file.read_text() == "1\n"
+    assert not node.is_ready()
+
+
 def test_a_healthy_watch_stays_with_its_node_and_notifies_systemd_only_once(host, spawn, file, systemd):
     add_setting(host, "CLUSTER_NAME=shop")
     host.start("--cluster", "shop", "--size", "1").await_writable()

@@ -110,7 +110,8 @@ def test_probes_and_encrypted_notifies_are_exempt(server, stranger):
     client = client_on(stranger)
 
     assert client.ask("GET /livez").status == 200
-    assert client.ask("GET /readyz").status == 200
+    # The reason may name members and seeds.
+    assert client.ask("GET /readyz").successful_text == "ready: only nearby clients learn why"
     # Without a body, an encrypted notify names no cluster. So the refusal is its handler's.
     assert client.ask("POST /notify", "Content-Type: application/octet-stream").status == 409
 
@@ -250,6 +251,11 @@ def test_a_distant_node_with_the_key_joins_and_then_its_host_is_nearby(server, s
 
     until(lambda: newcomer.value() == "5")
     until(lambda: read_status(stranger) == 200)
+
+    # A member that has left may come back.
+    newcomer.stop()
+    until(lambda: node.statuses()[newcomer.name] == "left")
+    assert read_status(stranger) == 200
 
 
 def test_a_distant_node_joins_from_a_trusted_network(server, stranger):

@@ -225,7 +225,7 @@ def test_a_former_member_is_refused_a_start_without_seeds_and_nothing_changes(ho
     error = assert_fails(unum([], wrapper=host.nsenter, **base), ExitStatus.USAGE)
 
     assert error.startswith("unum: --join (CLUSTER_ADDR): no seeds are given")
-    assert error.endswith(f"to rejoin it, give {SEED} again; to forget its members, give the word none\n")
+    assert f"for a trial, choose another cluster name; otherwise give {SEED} again, or the word none" in error
     assert snapshot(host.home / path) == before
     # With its seeds, it is a member again.
     node.start()
@@ -245,6 +245,22 @@ def test_a_start_that_shares_no_seed_with_the_last_one_forgets_the_members(host,
     assert stored_members(host.home / IN_HOME) == []
     # So nothing forbids a start without seeds any more.
     node.start(CLUSTER_ADDR="")
+
+
+def test_a_member_brings_its_value_back_after_one_start_with_a_mistyped_seed(network, host, seed):
+    node = join(host, seed)
+    until(lambda: node.is_ready() and stored_members(host.home / IN_HOME))
+    network.partition([seed], [node])
+    stamp = node.write(7)
+    node.start(CLUSTER_ADDR=SILENT_SEED)
+    until(lambda: "ignores the members" in node.log())
+    node.kill()
+    network.heal()
+
+    # It has no stored member and a new seed, but its value was not written alone.
+    node.start()
+
+    until(lambda: seed.try_stamp() == stamp)
 
 
 def test_a_start_that_shares_a_seed_with_the_last_one_finds_the_stored_members(host, seed):

@@ -163,9 +163,10 @@ def test_a_node_restarted_without_seeds_rejoins_its_saved_members(network, data)
 @pytest.mark.parametrize(
     "call, error, nth_call",
     [
-        ("openat", "EIO", 1),
+        # The first openat is for the lock that keeps cleaners away, which a node can do without.
         ("openat", "EIO", 2),
         ("openat", "EIO", 3),
+        ("openat", "EIO", 4),
         ("pwrite64", "EIO", 1),
         ("pwrite64", "ENOSPC", 1),
         ("fdatasync", "EIO", 1),
@@ -186,13 +187,14 @@ def test_a_node_whose_disk_fails_at_startup_exits_and_leaves_a_usable_directory(
 @pytest.mark.parametrize(
     "call, error, nth_call",
     [
-        # Each write takes two pwrite64 calls and one fdatasync, so at least the first write succeeds.
-        ("pwrite64", "EIO", 3),
-        ("pwrite64", "EIO", 4),
-        ("pwrite64", "ENOSPC", 3),
-        ("pwrite64", "ENOSPC", 4),
-        ("fdatasync", "EIO", 2),
+        # Each record takes two pwrite64 calls and one fdatasync. The first record has only the cluster's identity, so
+        # the first write succeeds too.
+        ("pwrite64", "EIO", 5),
+        ("pwrite64", "EIO", 6),
+        ("pwrite64", "ENOSPC", 5),
+        ("pwrite64", "ENOSPC", 6),
         ("fdatasync", "EIO", 3),
+        ("fdatasync", "EIO", 4),
     ],
 )
 def test_a_node_whose_disk_fails_later_refuses_writes_and_loses_none(host, data, value_file, call, error, nth_call):

@@ -73,9 +73,9 @@ def unreachable_without_value(start):
     seed_without_value = start("--size", "5")  # It never meets a majority.
     node = unreachable(start, seed_without_value)
     # A new node waits for a value only for a limited time, and that time must be over. Use a later node with a dead
-    # seed as the clock: it becomes ready when its own wait ends.
+    # seed as the clock: it names that seed when its own wait ends.
     later_node = start("--join", "127.0.0.1:9")
-    until(later_node.is_ready)
+    await_unready(later_node, "does not answer")
     return node
 
 

@@ -67,14 +67,19 @@ def test_a_node_that_waits_for_the_clusters_value_does_not_serve_its_initial_val
     assert response.headers["unum-state"] == "unready"
 
 
-def test_reads_and_streams_wait_until_a_starting_node_gives_up_on_its_seed(start):
+def test_a_new_node_whose_seed_is_silent_serves_no_value_until_a_write_is_forced(start):
     node = start("--join", "127.0.0.1:9")
-
     events = node.watch()
-    response = node.ask("GET /get")
 
-    assert response.headers["unum-state"] == "cut_off"
-    assert next(events)["id"] == "0.42"
+    response = node.ask("GET /get", ACCEPT_JSON)
+
+    assert response.problem == Problem(503, "not_ready")
+    until(lambda: "its seed 127.0.0.1:9 does not answer" in node.ask("GET /readyz").text)
+    assert_no_report_shows_a_value(node)
+
+    forced_write = node.ask("POST /set/5?force")
+    assert next(events)["id"] == forced_write.etag
+    assert node.ask("GET /get").headers["unum-state"] == "cut_off"
 
 
 # Warnings
