@@ -56,7 +56,7 @@ def test_waiting_for_all_needs_the_full_size_and_names_the_missing_member(networ
 
 
 def test_without_a_size_waiting_for_all_counts_the_dead_members(start):
-    survivor = start(without_size=True)
+    survivor = start(without_size=True, disk=True)
     others = [start("--join", survivor.address) for _ in range(2)]
     until(lambda: len(survivor.alive_addresses()) == 3)
     for node in others:
@@ -69,3 +69,8 @@ def test_without_a_size_waiting_for_all_counts_the_dead_members(start):
     assert response.problem == Problem(504, "too_few_copies")
     assert "1 of the 3" in response.text
     assert result.returncode == ExitStatus.NOT_AS_ASKED
+
+    # After a restart it lists no dead members, but it remembers that it was not alone.
+    until(survivor.start().is_ready)
+    response = survivor.ask("POST /set/1?wait=all&timeout=200ms", ACCEPT_JSON)
+    assert response.problem == Problem(504, "too_few_copies")
