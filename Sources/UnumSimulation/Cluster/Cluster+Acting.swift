@@ -98,10 +98,11 @@ extension Cluster {
 
   private mutating func makeNode(on host: Int, restored: Stamp) -> Node {
     let settings = mutation?.settings(host, hosts[host].settings) ?? hosts[host].settings
+    let provenance = mutation?.provenance(host, hosts[host].provenanceOnDisk) ?? hosts[host].provenanceOnDisk
     let key = SecretKey(low: seedGenerator.next(), high: seedGenerator.next())
     return Node(
       identity: identity(of: host), settings: settings, seed: seedGenerator.next(), key: key, now: readClock(of: host),
-      restored: restored, timeLeft: hosts[host].timeLeftOnDisk, provenance: hosts[host].provenanceOnDisk,
+      restored: restored, timeLeft: hosts[host].timeLeftOnDisk, provenance: provenance,
       votes: votes(on: host))
   }
 

@@ -36,7 +36,7 @@ extension Cluster {
     empty(markHolders)
   }
 
-  /// Keeps the first identity that is not foreign, and empties the hosts with another. They must have been founded apart.
+  /// Keeps the first identity that is not foreign, and empties the hosts with others, which must be apart from it.
   private mutating func endSplit(among identified: [Int]) {
     let foundings = invariants.foundings
     func isForeign(_ host: Int) -> Bool { foundings.foreign.contains(hosts[host].provenance.identity) }
@@ -67,6 +67,9 @@ extension Cluster {
     let doAllWait = staying.allSatisfy { if case .silentSeed = nodes[$0].state.waitReason { true } else { false } }
     guard doAllWait, let first = staying.first, staying.contains(where: hasSilentSeed) else { return }
     remedies?.forcedWrites += 1
+    // A node takes a forced write only if its clock is set.
+    let lag = Int64(hosts[first].settings.released) - Int64(readClock(of: first).wall)
+    if lag > 0 { perform(.turnClock(first, by: .microseconds(lag) + .seconds(1))) }
     perform(.write(first, Write(.set(1), isForced: true)))
   }
 

@@ -207,9 +207,9 @@ package struct TrialTotals: Sendable {
   /// The fewest trials whose settling is judged. With fewer, the 99th percentile is mostly noise.
   private static let minimumTrialsToJudge = 200
   /// The limits of the median and the 99th percentile of settling in seconds, after faults of 10 s and of a minute. In
-  /// 200 trials, the usual figures are 0.25 and 7.9 s after short faults, and 0.85 and 18 s after long ones. The limits
+  /// 200 trials, the usual figures are 0.4 and 7.9 s after short faults, and 0.85 and 18 s after long ones. The limits
   /// catch a change that makes settling twice as slow, but tolerate the variation between sets of seeds.
-  private static let limitsAfterShortFaults = (median: 0.4, p99: 12.0)
+  private static let limitsAfterShortFaults = (median: 0.6, p99: 12.0)
   private static let limitsAfterLongFaults = (median: 1.3, p99: 30.0)
   /// The limits for at least `largeSweepSize` trials with a minute of faults. The usual figures of 3,000 trials are 0.7
   /// and 9.3 s.

@@ -1,5 +1,5 @@
-// Plans what may bring a foreign value into a cluster without a name, or split it: emptied disks, a second cluster whose
-// addresses are exchanged with ours, and a node that was tried alone before it joins.
+// Plans what may bring a foreign value into a cluster without a name, or split it: emptied disks, a second cluster
+// whose addresses are exchanged with ours, and a node that was tried alone before it joins.
 
 internal import UnumCore
 

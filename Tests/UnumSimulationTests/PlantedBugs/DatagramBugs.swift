@@ -150,10 +150,8 @@ enum DatagramBugs {
       bug.changeStatus { $0.state.waitReason = .starting }
     },
     PlantedBug("only a ready peer makes a node ready, and there is none", breaks: .readyInTheEnd) { bug in
-      bug.changeSettings { settings in
-        settings.joinTimeout = .seconds(3600)
-        settings.lookUpTimeout = .seconds(3600)
-      }
+      // No majority of this size will ever end the wait.
+      bug.changeSettings { $0.size = 99 }
       bug.changeReceivedMessages { $0.sender.isAuthoritative = false }
     },
     PlantedBug("a leave never ends", breaks: .leaveEnds, noOtherRule: true) { bug in

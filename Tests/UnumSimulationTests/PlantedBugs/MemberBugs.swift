@@ -194,7 +194,7 @@ enum MemberBugs {
     PlantedBug("an accused member never refutes", breaks: .aliveIsAlive, under: suspicionFaults) { bug in
       bug.changeEvents { $0.withoutRumours(about: PlantedBug.address) }
     },
-    PlantedBug("what a later version adds is refused", breaks: .neverIsolated, under: [.upgrade]) { bug in
+    PlantedBug("what a later version adds is refused", breaks: .readyInTheEnd, under: [.upgrade]) { bug in
       bug.event = { _, event in
         guard case .received(let bytes, _) = event, bytes.count > Wire.incompatibleResponseSize else { return event }
         let isFromLaterVersion = bytes[Wire.highestVersionOffset] > Wire.version

@@ -24,7 +24,7 @@ enum StartBugs {
       }
     },
     PlantedBug(
-      "a node that has written itself does not look at identities",
+      "a node that has taken a write does not look at identities",
       breaks: .valuesStayApart, noOtherRule: true, under: [.secondCluster, .writes], for: .seconds(20)
     ) { bug in
       var writtenHosts: Set<Int> = []
@@ -33,7 +33,7 @@ enum StartBugs {
         return settings
       }
       bug.effects = { host, event, effects in
-        if case .writeRequested = event, effects.contains(where: \.isPublish) { writtenHosts.insert(host) }
+        if case .writeRequested = event { writtenHosts.insert(host) }
         return effects
       }
       bug.event = { host, event in
@@ -41,10 +41,10 @@ enum StartBugs {
       }
     },
     PlantedBug(
-      "the mark of a lone write is not read from datagrams",
+      "the mark of a lone write is not read from the disk",
       breaks: .loneValueStaysOut, noOtherRule: true, under: [.triedAlone, .writes], for: .seconds(20)
     ) { bug in
-      bug.changeReceivedMessagesOnAllHosts { $0.provenance.isWrittenAlone = false }
+      bug.provenance = { _, stored in Provenance(identity: stored.identity) }
     },
     PlantedBug(
       "new nodes do not agree on an identity before the first write",

@@ -158,10 +158,16 @@ enum ValueBugs {
     },
     PlantedBug("a restarted node writes at once", breaks: .authorityIsEarned, under: [.crash, .writes]) { bug in
       bug.changeSettingsOnAllHosts { $0.joinTimeout = .zero }
+      // The timeout also ends the asking, which another rule would find first.
+      bug.mapEffectsOnAllHosts { effect in
+        guard case .publishState(var state) = effect else { return effect }
+        state.isAsking = state.waitReason != nil
+        return .publishState(state)
+      }
     },
     PlantedBug(
       "a node stops waiting before its first look-up has ended",
-      breaks: .authorityIsEarned, under: [.slowNames, .restartOfAll], for: .seconds(30)
+      breaks: .authorityIsEarned, under: [.slowNames, .restartOfAll, .writes], for: .seconds(30), onDisk: true
     ) { bug in
       bug.changeSettingsOnAllHosts { $0.lookUpTimeout = $0.joinTimeout }
     },
@@ -191,7 +197,7 @@ enum ValueBugs {
     },
     PlantedBug(
       "a node is deaf in its first four seconds",
-      breaks: .writesAreOnTop, under: [.crash, .writes], for: .seconds(90)
+      breaks: .writesAreOnTop, under: [.crash, .writes], for: .seconds(90), onDisk: true
     ) { bug in
       var now = Instant(microseconds: 0)
       var started: Instant?

@@ -23,6 +23,8 @@ package struct Mutation {
   package var closesBeforeLeaving: (_ host: Int) -> Bool = { _ in false }
   /// The bytes that a new process reads in place of its file.
   package var file: (_ host: Int, [UInt8]) -> [UInt8] = { $1 }
+  /// The provenance that a new process starts with in place of its file's.
+  package var provenance: (_ host: Int, Provenance) -> Provenance = { $1 }
   /// The status that the node shows.
   package var status: (_ host: Int, StatusSnapshot) -> StatusSnapshot = { $1 }
 

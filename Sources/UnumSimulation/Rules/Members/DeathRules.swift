@@ -35,7 +35,7 @@ struct DeathRules {
     if case .dialCompleted(let address, let isOpen) = step.event {
       if isOpen { refused.remove(address) } else { refused.insert(address) }
     }
-    if !suspects.isEmpty, case .received(let bytes, _) = step.event { resetMissedPings(after: bytes, at: step.time) }
+    if !suspects.isEmpty, case .received(let bytes, _) = step.event { resetMissedPings(after: bytes, in: step) }
     let isLargeCluster = slots > smallCluster
     if isLargeCluster { markDeclaredDeaths(in: step.event) }
     for effect in step.effects {
@@ -108,15 +108,15 @@ struct DeathRules {
   }
 
   /// Resets the missed pings of a suspect that sends an ack. Only one ack per ping counts, because networks duplicate.
-  private mutating func resetMissedPings(after bytes: [UInt8], at now: Instant) {
+  private mutating func resetMissedPings(after bytes: [UInt8], in step: Step) {
     guard let preview = DatagramPreview(bytes), preview.kind == .ack else { return }
     guard let index = suspects.firstIndex(where: { $0.address == preview.sender }) else { return }
-    guard let ack = try? Wire.decode(bytes, cluster: cluster) else { return }
+    guard let ack = try? Wire.decode(bytes, cluster: cluster), !step.mayRefuse(ack) else { return }
     guard let pingIndex = suspects[index].pings.firstIndex(where: { $0.nonce == ack.nonce }) else { return }
     let ping = suspects[index].pings.remove(at: pingIndex)
     // A node forgets its requests after five seconds. An ack near that limit may or may not count, so we leave a margin
     // of a second.
-    let isInTime = now - ping.sentAt < .seconds(4)
+    let isInTime = step.time - ping.sentAt < .seconds(4)
     if isInTime { suspects[index].missedPings = 0 }
   }
 }

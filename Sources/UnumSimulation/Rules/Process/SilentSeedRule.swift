@@ -1,5 +1,5 @@
-// Checks that no node invents a value. A process with seeds, but without a size, voters or `--alone`, may finish its wait
-// with the initial value only if an authoritative process has told it so, or if none of its seeds is silent.
+// Checks that no node invents a value. A process with seeds, but without a size, voters or `--alone`, may finish its
+// wait with the initial value only if an authoritative process has told it so, or if none of its seeds is silent.
 //
 // A seed is silent if its name has never resolved, or if one of its latest addresses leads to no active member.
 
