@@ -3,11 +3,11 @@ package import Unum
 import UnumCore
 
 extension UnumNode.Configuration {
-  /// A node at a loopback address of its own, which never gives up on a slow member, seed or disk.
+  /// A node in memory at a loopback address of its own, which never gives up on a slow member, seed or disk.
   ///
   /// Only `tuning.leaveTimeout` stays short, because the members that should confirm a leave may be stopping too.
   package static func test(name: String = "n1", joining seed: UnumNode? = nil) -> Self {
-    var configuration = Self(name: name, bind: "\(TestNetwork.randomHost()):0")
+    var configuration = Self(name: name, bind: "\(TestNetwork.randomHost()):0", dataDirectory: nil)
     if let address = seed?.address { configuration.seeds = ["\(address)"] }
     configuration.leaveTimeout = .longerThanAnyTest
     configuration.diskCloseTimeout = .longerThanAnyTest

@@ -12,7 +12,7 @@ import UnumHTTP
 private func configuration(_ flags: [String: String] = [:], environment: [String: String] = [:]) throws
   -> ServeConfiguration
 {
-  try OptionSources(flags: flags, environment: environment).resolve()
+  try OptionSources(flags: flags, environment: environment, accountHome: { "/home/ann" }).resolve()
 }
 
 private func setting(_ name: String) -> Setting { Setting.all.first { $0.name == name }! }
@@ -54,6 +54,9 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     (setting: "log-format", value: "json", otherValue: "text"),
     (setting: "report-interval", value: "1", otherValue: "2"),
     (setting: "alone", value: "yes", otherValue: "no"),
+    (setting: "data", value: "a", otherValue: "none"),
+    (setting: "data", value: "none", otherValue: "a"),
+    (setting: "trust", value: "any", otherValue: "203.0.113.0/24"),
     (setting: "drain", value: "1", otherValue: "2"),
     (setting: "allowed-host", value: "a", otherValue: "b"),
     (setting: "connections-per-client", value: "1", otherValue: "2"),
@@ -76,7 +79,7 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
 
   /// The settings whose help gives a value as the default. The others describe their default in words, or have none.
   private static var settingsWithDefaultValue: [String] {
-    let describedInWords = ["advertise", "name", "connections-per-client"]
+    let describedInWords = ["advertise", "name", "data", "connections-per-client"]
     let withDefault = Setting.all.filter { $0.defaultText != "none" }
     return withDefault.map(\.name).filter { !describedInWords.contains($0) }
   }
@@ -103,8 +106,9 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
     #expect(throws: ConfigurationError.self) { try paths(["tls-cert-file": "c"]) }
   }
 
-  @Test func `an empty variable counts as unset`() throws {
-    let empty = Dictionary(uniqueKeysWithValues: Setting.all.map { ($0.variable, "") })
+  @Test func `an empty variable counts as unset, unless it is that of the data directory`() throws {
+    let variables = Setting.all.map(\.variable).filter { $0 != "DATA_DIR" }
+    let empty = Dictionary(uniqueKeysWithValues: variables.map { ($0, "") })
     #expect(try describe(environment: empty) == describe())
   }
 
@@ -308,6 +312,29 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
   ])
   func `a wrong choice or number is refused`(setting: String, text: String) {
     #expect(throws: ConfigurationError.self) { try configuration([setting: text]) }
+  }
+
+  @Test(arguments: [
+    (text: "203.0.113.0/24", networks: ["203.0.113.0/24"]),
+    (text: " 203.0.113.7 , 2001:DB8::/32,", networks: ["203.0.113.7", "2001:db8::/32"]),
+    (text: "Any", networks: ["any"]),
+    (text: "none", networks: []),
+  ])
+  func `trust takes networks, addresses, any or none`(text: String, networks: [String]) throws {
+    let node = try configuration(["trust": text], environment: ["TRUSTED_NETWORKS": "198.51.100.0/24"]).node
+
+    #expect(node.trustedNetworks == networks)
+  }
+
+  @Test(arguments: [
+    "", " , ", "all", "example.org", "203.0.113.0/33", "203.0.113.0/-1", "203.0.113.0/", "/24", "203.0.113/24",
+    "203.0.113.7:80", "2001:db8::/129", "203.0.113.0/24/8", "203.0.113.0/24,none",
+  ])
+  func `what is no network is not trusted, and the error shows one`(text: String) throws {
+    let error = try #require(throws: ConfigurationError.self) { try configuration(["trust": text]) }
+
+    #expect(error.given.hasPrefix("--trust"))
+    #expect(error.remedy.contains("such as 203.0.113.0/24"))
   }
 
   @Test func `voters are names, and the word none overrides the variable`() throws {

@@ -153,15 +153,14 @@ import UnumHTTP
   /// `Embedding.md` shows these lines, and a system test compares them with the article.
   @Test func `a cluster of one node can serve as the store in an application's tests`() async throws {
     let logger = Log().logger
-    let store = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
+    let store = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0", dataDirectory: nil), logger: logger)
     async let _ = store.run()
     try await store.waitUntilReady()
     try await expectReadsWritesAndWatches(store)
   }
 
   @Test func `a node does not know the value before it has read its disk`() {
-    var configuration = UnumNode.Configuration()
-    configuration.dataDirectory = directory
+    let configuration = UnumNode.Configuration(dataDirectory: directory)
     #expect(UnumNode(configuration: configuration, logger: Log().logger).current == nil)
   }
 
@@ -401,7 +400,7 @@ extension UnumNode {
   /// Does what `/notify` does.
   fileprivate func notify(_ stamp: Stamp) async throws {
     _ = try await withCheckedThrowingContinuation { continuation in
-      merge(stamp, from: "client", via: nil) { continuation.resume(with: $0) }
+      merge(NotifyContent(stamp, by: "client"), via: nil) { continuation.resume(with: $0) }
     }
   }
 }

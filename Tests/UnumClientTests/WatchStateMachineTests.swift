@@ -166,27 +166,38 @@ struct WatchStateMachineTests {
     #expect(try watcher.settledEvents() == [.value(stamp(2))])
   }
 
-  @Test func `a watch begins with an unready node's value after waiting for a minute`() throws {
+  @Test func `a watch begins with an unready node's value at once, and then warns`() throws {
     var watcher = Watcher()
-    // The minute counts from the first stream, not from the start of the watch.
-    #expect(try watcher.events(forSeconds: 100) == [])
+    try watcher.open(a, generation: 3, state: .unready, value: 1)
+    watcher.fail(b, with: .nobodyListens)
 
-    try watcher.open(a, generation: 3, state: .unready)
-    #expect(try watcher.events(forSeconds: 59) == [cutOffWarning])
-    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(3))])
+    #expect(try watcher.events() == [.value(Stamp(generation: 3, value: 1))])
+    #expect(try watcher.settledEvents() == [cutOffWarning])
   }
 
-  @Test func `a stream that is interrupted does not restart the minute of waiting`() throws {
+  @Test func `an unready node does not win by responding first`() throws {
     var watcher = Watcher()
-    try watcher.open(a, generation: 3, state: .unready)
-    #expect(try watcher.events(forSeconds: 30) == [cutOffWarning])
-
-    watcher.end(a)
+    try watcher.open(a, generation: 9, state: .unready, value: 1)
     #expect(try watcher.events(forSeconds: 1) == [])
 
-    try watcher.open(a, generation: 3, state: .unready)
-    // 30 + 1 + 29 seconds complete the minute.
-    #expect(try watcher.events(forSeconds: 29).last == .value(stamp(3)))
+    try watcher.open(b, generation: 2, value: 0)
+    #expect(try watcher.settledEvents() == [.value(Stamp(generation: 2, value: 0))])
+  }
+
+  @Test func `an address that hangs delays an unready node's value by two seconds`() throws {
+    var watcher = Watcher()
+    try watcher.open(a, generation: 3, state: .unready, value: 1)
+
+    #expect(try watcher.events(forSeconds: 1) == [])
+    #expect(try watcher.events(forSeconds: 1).first == .value(Stamp(generation: 3, value: 1)))
+  }
+
+  @Test func `a watch does not begin with an unready node's stamp if its client has seen a later one`() throws {
+    var watcher = Watcher(lastSeen: Stamp(generation: 7, value: 1))
+    try watcher.open(a, generation: 3, state: .unready, value: 0)
+    watcher.fail(b, with: .nobodyListens)
+
+    #expect(try watcher.settledEvents() == [cutOffWarning])
   }
 
   @Test func `without a connected node, a watch takes a newer write from an unready one, but no initial value`() throws

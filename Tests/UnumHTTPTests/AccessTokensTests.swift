@@ -42,7 +42,7 @@ struct AccessTokensTests {
 
   /// Both secrets consist of the letter w, which a printed array of bytes shows as 119.
   @Test func `a configuration that somebody prints shows no secret`() throws {
-    var node = UnumNode.Configuration()
+    var node = UnumNode.Configuration(dataDirectory: nil)
     node.keys = try ClusterKeys(text: Base64.text([UInt8](repeating: 119, count: 32)))
     let routes = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write " + String(repeating: "w", count: 24)))
 

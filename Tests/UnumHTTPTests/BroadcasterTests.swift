@@ -17,7 +17,7 @@ private final class Fixture {
   }
 
   let loop = EmbeddedEventLoop()
-  let node = UnumNode(configuration: .init(size: 1), logger: Log().logger)
+  let node = UnumNode(configuration: .init(size: 1, dataDirectory: nil), logger: Log().logger)
   /// The closure is the broadcaster's clock.
   lazy var broadcaster = Broadcaster(node: node, loop: loop) { [unowned self] in loop.now + busyTime }
   var watchers: [FakeWatcher] = []

@@ -135,7 +135,7 @@ private final class EmbeddedServer {
   private let clock = NIOLockedValueBox(Instant(microseconds: 0))
 
   init() {
-    let routes = UnumRoutes(node: UnumNode(configuration: .init(size: 1), logger: Log().logger))
+    let routes = UnumRoutes(node: UnumNode(configuration: .init(size: 1, dataDirectory: nil), logger: Log().logger))
     let jobs = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self).continuation
     table = ConnectionTable(routes: routes, limits: limits, loop: loop, jobs: jobs) { [clock] in
       clock.withLockedValue { $0 }

@@ -31,8 +31,8 @@ extension UnumRoutes {
   /// Reads the body before the routes do, as a check of a signature would.
   private struct BodyCollector: RouterMiddleware {
     func handle(
-      _ request: Request, context: BasicRequestContext,
-      next: @concurrent (Request, BasicRequestContext) async throws -> Response
+      _ request: Request, context: UnumRequestContext,
+      next: @concurrent (Request, UnumRequestContext) async throws -> Response
     ) async throws -> Response {
       var request = request
       _ = try await request.collectBody(upTo: 100)
@@ -57,7 +57,7 @@ extension UnumRoutes {
     var configuration = UnumRoutes.Configuration()
     if let detectionDelay { configuration.disconnectDetectionDelay = detectionDelay }
     let routes = UnumRoutes(node: node, configuration: configuration)
-    let router = Router()
+    let router = Router(context: UnumRequestContext.self)
     routes.add(to: router)
     routes.add(to: router.group("/collected").add(middleware: BodyCollector()))
 
@@ -149,7 +149,7 @@ extension UnumRoutes {
   }
 
   @Test func `a cancelled handler stops waiting for copies`() async throws {
-    let router = Router()
+    let router = Router(context: PlacedContext<OnLoopback>.self)
     let routes = UnumRoutes(node: node)
     routes.add(to: router)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
@@ -165,7 +165,7 @@ extension UnumRoutes {
   }
 
   @Test func `a long poll works in a router that has no connections`() async throws {
-    let router = Router()
+    let router = Router(context: PlacedContext<OnLoopback>.self)
     UnumRoutes(node: node).add(to: router)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
       let response = try await client.execute(uri: "/get?after=9.9&wait=2s", method: .get)

@@ -24,7 +24,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
   private let logger = Log().logger
 
   @Test func `the middleware serves requests until the switch is thrown`() async throws {
-    let node = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
+    let node = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0", dataDirectory: nil), logger: logger)
     let router = Router()
     router.add(middleware: KillSwitch(store: node))
     router.get("/") { _, _ in "Open" }
@@ -41,7 +41,7 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
   }
 
   @Test func `the middleware takes a client in place of a node`() async throws {
-    let node = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0"), logger: logger)
+    let node = UnumNode(configuration: .init(size: 1, bind: "127.0.0.1:0", dataDirectory: nil), logger: logger)
     let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
     async let _ = server.run()
     try await node.waitUntilReady()
@@ -72,7 +72,9 @@ struct KillSwitch<Context: RequestContext>: RouterMiddleware {
     try (ClusterKeys.generate() + "\n").write(toFile: keyFile, atomically: false, encoding: .utf8)
     defer { try? FileManager.default.removeItem(atPath: keyFile) }
 
-    var configuration = UnumNode.Configuration(seeds: ["unum-peers"], size: 5, cluster: "limits")
+    // The node does not run, so nothing creates this directory.
+    let directory = keyFile + ".data"
+    var configuration = UnumNode.Configuration(seeds: ["unum-peers"], cluster: "limits", dataDirectory: directory)
     configuration.keys = try ClusterKeys(text: String(contentsOfFile: keyFile, encoding: .utf8))
     try configuration.validate()
 

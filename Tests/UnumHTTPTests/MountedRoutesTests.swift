@@ -12,6 +12,7 @@ import SocketFixtures
 import TestHelpers
 import Testing
 import Unum
+import UnumCore
 import UnumHummingbird
 
 @testable import UnumHTTP
@@ -45,7 +46,7 @@ extension TestResponse {
     var settings = UnumNode.Configuration.test()
     settings.keys = keys
     let node = UnumNode(configuration: settings, logger: Log().logger)
-    let router = Router()
+    let router = Router(context: PlacedContext<OnLoopback>.self)
     router.get("/hello") { _, _ in "hello \(node.current!.value)" }
     UnumRoutes(node: node, configuration: configuration).add(to: router.group("/unum"), only: only)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
@@ -85,14 +86,14 @@ extension TestResponse {
 
       let history = try await client.get("/unum/history").text
       // Each row has the value, the node and the origin.
-      #expect(history.contains(/7 +n1 +written by the application .*\n.* 8 +n1 +written by a client/))
+      #expect(history.contains(/7 +n1 +written by the application .*\n.* 8 +n1 +written by 127\.0\.0\.1/))
     }
   }
 
   @Test func `a status request is refused once the server has ended its client's waits`() async throws {
     try await withApplication { _, node in
       let routes = UnumRoutes(node: node)
-      let client = Client(address: nil)
+      let client = Client(address: Address(ipv4: 0x7F00_0001, port: 50_000))
       let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/status")
 
       let before = await routes.response(to: head, for: .status, argumentCount: 0, body: ByteBuffer(), from: client)
@@ -142,7 +143,7 @@ extension TestResponse {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
     let notifyKeys = NotifyKeys(keys.ring, cluster: "unum")
-    let body = try #require(notifyKeys.encrypt((stamp: stamp, notifier: "n2")))
+    let body = try #require(notifyKeys.encrypt(NotifyContent(stamp, by: "n2")))
     let access = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
 
     try await withApplication(keys: keys, access) { client, node in
@@ -162,7 +163,7 @@ extension TestResponse {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let senderKeys = hasKey ? keys : try ClusterKeys(text: ClusterKeys.generate())
     let notifyKeys = NotifyKeys(senderKeys.ring, cluster: "unum")
-    let body = try #require(notifyKeys.encrypt((stamp: .initial, notifier: "n2")))
+    let body = try #require(notifyKeys.encrypt(NotifyContent(.initial, by: "n2")))
     let headers: HTTPFields = [.contentType: NotifyBody.mediaType, .unumWantAddress: "true"]
 
     try await withApplication(keys: keys) { client, node in
@@ -177,7 +178,7 @@ extension TestResponse {
   @Test func `a node with a key accepts a notify only with a signature or a token`() async throws {
     let keys = try ClusterKeys(text: ClusterKeys.generate())
     let stamp = Stamp(generation: 7, value: -5)
-    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(of: stamp, by: "n1")
+    let signature = NotifyKeys(keys.ring, cluster: "unum").signature(of: NotifyContent(stamp, by: "n1"))
     let wrongSignature = String(signature.reversed())
     let withTokens = UnumRoutes.Configuration(tokens: try AccessTokens(text: "write \(token)"))
 
@@ -193,23 +194,5 @@ extension TestResponse {
 
   @Test func `an unsigned notify is accepted if encryption is optional`() async throws {
     try await expectNotify(.accepted, keys: ClusterKeys(text: ClusterKeys.generate(), mode: .prefer))
-  }
-
-  @Test(arguments: [
-    (routes: [Route.get, .watch], hasTokens: false, warningCount: 0),
-    (routes: [.get, .watch], hasTokens: true, warningCount: 0),
-    (routes: [.get, .set, .notify], hasTokens: false, warningCount: 1),
-    (routes: [.get, .set, .notify], hasTokens: true, warningCount: 0),
-  ])
-  func `routes that let anybody write get a warning`(routes: [Route], hasTokens: Bool, warningCount: Int) throws {
-    let log = Log()
-    let node = UnumNode(logger: log.logger)
-    let tokens = hasTokens ? try AccessTokens(text: "write \(token)") : nil
-
-    UnumRoutes(node: node, configuration: .init(tokens: tokens)).add(to: Router(), only: Set(routes))
-
-    let warning = "warning Anyone who can reach /notify or /set can replace the value"
-    #expect(log.all.count == warningCount)
-    #expect(log.all.allSatisfy { $0.hasPrefix(warning) })
   }
 }

@@ -13,7 +13,8 @@ struct RoutesConfigurationTests {
     configuration.allowedHosts = ["unum.example", "unum.example:80"]
     configuration.allowedOrigins = ["https://shop.example", "shop.example"]
 
-    _ = UnumRoutes(node: UnumNode(configuration: .init(), logger: log.logger), configuration: configuration)
+    _ = UnumRoutes(
+      node: UnumNode(configuration: .init(dataDirectory: nil), logger: log.logger), configuration: configuration)
 
     #expect(log.all.count == 2)
     #expect(log.contains("allowedHosts: unum.example:80"))

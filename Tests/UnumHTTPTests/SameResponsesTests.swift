@@ -185,7 +185,7 @@ import UnumText
   }
 
   @Test func `the server and the mounted routes give the same responses`() async throws {
-    let router = Router()
+    let router = Router(context: UnumRequestContext.self)
     UnumRoutes(node: otherNode, configuration: access).add(to: router)
     let boundPort = NIOLockedValueBox<Int?>(nil)
     let application = Application(

@@ -35,7 +35,8 @@ struct ServerCertificateTests {
 
   @Test func `a server without TLS refuses a new certificate`() throws {
     let certificate = try certificateForTenDays()
-    let server = UnumServer(node: UnumNode(logger: Log().logger), configuration: .init(address: "127.0.0.1:0"))
+    let node = UnumNode(configuration: .init(dataDirectory: nil), logger: Log().logger)
+    let server = UnumServer(node: node, configuration: .init(address: "127.0.0.1:0"))
     #expect(throws: ServerCertificate.LoadError.self) { try server.replaceCertificate(with: certificate) }
   }
 }

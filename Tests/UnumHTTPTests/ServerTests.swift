@@ -71,7 +71,7 @@ import UnumCore
   @Test func `a secure address without a certificate does not start`() async throws {
     var configuration = UnumServer.Configuration(address: "127.0.0.1:0")
     configuration.secureAddress = "127.0.0.1:0"
-    let node = UnumNode(configuration: .init(bind: "127.0.0.1:0"), logger: Log().logger)
+    let node = UnumNode(configuration: .init(bind: "127.0.0.1:0", dataDirectory: nil), logger: Log().logger)
 
     let error = await #expect(throws: StartError.self) {
       try await UnumServer(node: node, configuration: configuration).run()

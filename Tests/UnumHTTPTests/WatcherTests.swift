@@ -25,13 +25,20 @@ private final class Fixture {
   let table: ConnectionTable
   let channel: EmbeddedChannel
 
-  init(routes: UnumRoutes = UnumRoutes(node: UnumNode(configuration: .init(size: 1), logger: Log().logger))) {
+  init(
+    routes: UnumRoutes = UnumRoutes(
+      node: UnumNode(configuration: .init(size: 1, dataDirectory: nil), logger: Log().logger))
+  ) {
     self.routes = routes
     let jobs = AsyncThrowingStream.makeStream(of: ConnectionTable.Job.self).continuation
     table = ConnectionTable(
       routes: routes, limits: HTTPLimits(openFiles: 1024, watchers: 8, share: nil), loop: loop, jobs: jobs)
-    let connection = HTTPConnection(client: Client(address: nil), table: table)
+    let connection = HTTPConnection(client: Client(address: Address(ipv4: 0x7F00_0001, port: 50_000)), table: table)
     channel = EmbeddedChannel(handlers: connection.handlers, loop: loop)
+    // The node is still unready, but has asked the others, so it shows what it holds.
+    var state = NodeState()
+    state.isAsking = false
+    routes.node.published.change(.readiness) { $0.show(state) }
   }
 
   deinit {
@@ -52,8 +59,17 @@ private final class Fixture {
   /// Makes the node `ready`, `cutOff` or `unready`.
   func publish(_ valueState: Readiness) {
     var state = NodeState()
+    state.isAsking = false
     if valueState != .unready { state.waitReason = nil }
     state.connectivity = valueState == .cutOff ? .cutOff : .first
+    routes.node.published.change(.readiness) { $0.show(state) }
+  }
+
+  /// Makes the node unready, with evidence against its stamp.
+  func publishDoubt() {
+    var state = NodeState()
+    state.isAsking = false
+    state.doubtsValue = true
     routes.node.published.change(.readiness) { $0.show(state) }
   }
 
@@ -80,6 +96,19 @@ private final class Fixture {
 }
 
 struct WatcherTests {
+  @Test func `a long poll does not show a stamp that the node withholds`() throws {
+    let fixture = Fixture()
+    try fixture.get("/get?after=0.42&wait=2s")
+    #expect(fixture.output() == "")
+
+    fixture.publishDoubt()
+    fixture.publish(generation: 1)
+
+    let output = fixture.output(afterMilliseconds: 4000)
+    #expect(output.hasPrefix("HTTP/1.1 204 "))
+    #expect(!output.contains(#""1.5""#))
+  }
+
   @Test(arguments: [30, 1500, 4700])
   func `a poll ends at its own deadline, not at that of the previous poll`(milliseconds: Int64) throws {
     let fixture = Fixture()
@@ -159,7 +188,7 @@ struct WatcherTests {
     configuration.expectedWatches = ["site"]
     // The stream takes the only slot.
     configuration.watchers = 1
-    let node = UnumNode(configuration: .init(size: 1), logger: Log().logger)
+    let node = UnumNode(configuration: .init(size: 1, dataDirectory: nil), logger: Log().logger)
     let routes = UnumRoutes(node: node, configuration: configuration)
     let stream = Fixture(routes: routes)
 

@@ -148,6 +148,40 @@ struct AddressSelectorTests {
     #expect(selectedHost() == "10.1.0.2")
   }
 
+  /// The host that a node selects whose default route leaves through `ethernet`, and which has a route to 10.8.0.1.
+  private func hostInTwoNetworks(
+    seeds: [[String]], active: [String] = [], answeringSeed: String? = nil, on outer: InterfaceAddress = ethernet
+  ) -> String? {
+    let machine = Machine([outer, tunnel], routes: ["10.8.0.1": "10.8.0.2"], defaultSources: ["10.0.0.2"])
+    let selector = AddressSelector(
+      bound: ip("0.0.0.0"), port: 7946, seeds: seeds.map { ("seed", $0.map(ip)) }, activePeers: Set(active.map(ip)),
+      answeringSeed: answeringSeed.map(ip))
+    return selector.best(of: machine.interfaces, route: machine.source)?.address.host
+  }
+
+  @Test(arguments: [[["10.9.0.1"], ["10.8.0.1"]], [["10.8.0.1"], ["10.9.0.1"]], [["10.9.0.1", "10.8.0.1"]]])
+  func `a seed with a route of its own ranks before one that the default route leads to`(seeds: [[String]]) {
+    #expect(hostInTwoNetworks(seeds: seeds) == "10.8.0.2")
+  }
+
+  @Test func `a seed in a subnet of the machine has a route of its own, even with the default route's source`() {
+    let withSubnet = InterfaceAddress("eth0", ip("10.0.0.2"), subnet: Subnet(text: "10.0.0.0/24"))
+
+    #expect(hostInTwoNetworks(seeds: [["10.0.0.1"], ["10.8.0.1"]], on: withSubnet) == "10.0.0.2")
+    #expect(hostInTwoNetworks(seeds: [["10.0.1.1"], ["10.8.0.1"]], on: withSubnet) == "10.8.0.2")
+  }
+
+  @Test func `a seed that is an active member ranks before a silent one with a route of its own`() {
+    #expect(hostInTwoNetworks(seeds: [["10.8.0.1"], ["10.9.0.1"]], active: ["10.9.0.1"]) == "10.0.0.2")
+  }
+
+  @Test func `the seed that has answered last ranks first, however many addresses come before it`() {
+    let many = (1...20).map { "10.9.0.\($0)" }
+
+    #expect(
+      hostInTwoNetworks(seeds: [["10.8.0.1"], many], active: ["10.8.0.1"], answeringSeed: many.last) == "10.0.0.2")
+  }
+
   @Test func `an interface or a network limits the choice`() {
     let interfaces = [
       ethernet, interface("eth1", "fe80::2"), secondEthernet, interface("eth1", "fd00::2"),
@@ -195,12 +229,17 @@ struct AddressSelectorTests {
   }
 
   /// The route to the dead seed 10.8.0.1 is withdrawn, so the node has started with the default route's address.
+  /// A silent member counts only if it has a route of its own.
   @Test(
-    arguments: [(active: ["10.8.0.3"], expected: "10.8.0.2"), (active: [], expected: nil)] as [([String], String?)])
-  func `a refused node follows the route to a member that answers, not that to a silent seed`(
-    active: [String], expected: String?
+    arguments: [
+      (active: ["10.8.0.3"], hasRoute: true, expected: "10.8.0.2"), (active: [], hasRoute: true, expected: "10.8.0.2"),
+      (active: [], hasRoute: false, expected: nil),
+    ] as [([String], Bool, String?)])
+  func `a refused node follows the route to a member, not the default route to a silent seed`(
+    active: [String], hasRoute: Bool, expected: String?
   ) {
-    let machine = Machine([ethernet, tunnel], routes: ["10.8.0.3": "10.8.0.2"], defaultSources: ["10.0.0.2"])
+    let routes = hasRoute ? ["10.8.0.3": "10.8.0.2"] : [:]
+    let machine = Machine([ethernet, tunnel], routes: routes, defaultSources: ["10.0.0.2"])
     let selector = AddressSelector(
       bound: ip("0.0.0.0"), port: 7946, seeds: [("10.8.0.1", [ip("10.8.0.1")])], members: [ip("10.8.0.3")],
       activePeers: Set(active.map(ip)))

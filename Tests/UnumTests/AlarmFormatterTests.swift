@@ -106,6 +106,40 @@ struct AlarmFormatterTests {
     expectAlarm(silent, .cutOff, containing: "(a does not resolve: unknown, b:8080); 8080 is usually an HTTP port")
   }
 
+  @Test(arguments: [
+    (SilentSeed.own("b:8080"), "n3 has no value, and its seed b:8080 does not answer"),
+    (.ofMember("n2"), "n3 has no value, and a seed of n2 does not answer"),
+  ])
+  func `a node without a value names the silent seed, and each way to start without it`(
+    seed: SilentSeed, detail: String
+  ) {
+    let remedy =
+      "Start that seed, or let UDP through to it. Only if the cluster is new, begin without it: "
+      + "force a write, or restart with the setting size or the setting startsAlone"
+
+    #expect(faults { $0.state.waitReason = .silentSeed(seed) } == [Alarm(.cutOff, detail, remedy: remedy)])
+  }
+
+  @Test func `a node without a value whose seeds are all silent says what is wrong with each`() {
+    let raised = faults {
+      $0.state.waitReason = .silentSeed(.own("a"))
+      $0.areSeedsSilent = true
+    }
+
+    expectAlarm(
+      raised, .cutOff, containing: "n3 has no value, and no seed has answered (a does not resolve: unknown, b")
+  }
+
+  @Test func `a seed with another cluster's value has a remedy for joining, and one for staying apart`() {
+    let raised = faults { $0.incompatiblePeer = IncompatiblePeer(.otherValue, address) }
+
+    expectAlarm(raised, .seedIncompatible, containing: "10.0.0.1:7946 and n3 hold the values of different clusters")
+    #expect(
+      raised.first?.remedy
+        == "To join them, stop the side whose value may be lost, and empty its data directories. "
+        + "To keep them apart, correct the setting seeds on n3")
+  }
+
   @Test func `a refused write does not say to start a member that may be retired`() {
     var health = healthySnapshot()
     health.missing = MissingNodes(names: ["n1", "n2"], size: 2, activeCount: 1)

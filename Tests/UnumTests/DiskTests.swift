@@ -4,26 +4,12 @@
 // disk by writing the file `probe`.
 
 import Foundation
-import NIOPosix
+import SystemPackage
 import TestHelpers
 import Testing
 import UnumCore
 
 @testable import Unum
-
-extension Disk {
-  /// Stores a stamp, and waits for the result.
-  fileprivate func storeAndWait(_ stamp: Stamp) async throws(DiskError) {
-    let failure = await withCheckedContinuation { continuation in
-      store(stamp) { continuation.resume(returning: $0) }
-    }
-    if let failure { throw failure }
-  }
-
-  fileprivate func close(with latest: Stamp? = nil) async {
-    await close(with: latest, within: .longerThanAnyTest, on: MultiThreadedEventLoopGroup.singleton.next())
-  }
-}
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) final class DiskTests: Sendable {
   private let directory = FileManager.default.temporaryDirectory.path + "/unum-\(UUID())"
@@ -82,6 +68,39 @@ extension Disk {
     try await openAndClose()
   }
 
+  /// systemd-tmpfiles skips a directory that it cannot lock.
+  @Test func `the directory itself is locked too`() async throws {
+    let disk = try open()
+    let descriptor = try FileDescriptor.open(FilePath(directory), .readOnly)
+    defer { try? descriptor.close() }
+    #expect(flock(descriptor.rawValue, LOCK_EX | LOCK_NB) == -1)
+
+    await disk.close()
+
+    #expect(flock(descriptor.rawValue, LOCK_EX | LOCK_NB) == 0)
+  }
+
+  @Test(arguments: [NodeConfiguration.DirectoryChoice.named, .defaultOfService, .defaultOfUser])
+  func `an unusable or locked directory stops a node, and only a default one advises memory`(
+    choice: NodeConfiguration.DirectoryChoice
+  ) async throws {
+    let disk = try open()
+    for path in [directory, "/dev/null/x"] {
+      let error = try await #require(throws: StartError.self) {
+        try await TestNode.start {
+          $0.dataDirectory = path
+          $0.directoryChoice = choice
+        }
+      }
+
+      let advice = ", or name another directory, or none for memory, with the setting dataDirectory"
+      #expect(error.cause == .machine)
+      #expect(error.problem.contains(path))
+      #expect(error.description.hasSuffix(advice) == (choice != .named))
+    }
+    await disk.close()
+  }
+
   @Test func `a directory that cannot be created is a fault of the machine`() {
     let error = #expect(throws: StartError.self) { try Disk("/dev/null/x", cluster: "unum") }
     #expect(error?.cause == .machine)
@@ -134,6 +153,18 @@ extension Disk {
     await second.close(with: finalStamp)
     let third = try await openAndClose()
     #expect(third.restored.stamp == finalStamp)
+  }
+
+  @Test func `the identity and the mark survive a restart, also with the stamp given at closing`() async throws {
+    let first = try open()
+    try await first.storeAndWait(.initial, provenance: Provenance(identity: 7))
+    await first.close()
+    let second = try open()
+    #expect(second.provenance == Provenance(identity: 7))
+
+    let marked = Provenance(identity: .max, isWrittenAlone: true)
+    await second.close(with: stamp, provenance: marked)
+    #expect(try await openAndClose().provenance == marked)
   }
 
   @Test func `a write that waited for the disk is logged, even after a burst of notifies`() async throws {
@@ -270,6 +301,29 @@ extension Disk {
     await second.close()
     let third = try await openAndClose()
     #expect(third.lastSeen == members)
+  }
+
+  @Test func `a node stores a new member without waiting for the check of its disk`() async throws {
+    let one = try await TestNode.start {
+      $0.dataDirectory = self.directory
+      $0.diskCheckInterval = .longerThanAnyTest
+      // Only a node with a size stores names. It must not wait for the second node.
+      $0.size = 2
+      $0.startsAlone = true
+    }
+    // The check at the start is over when a write is.
+    try await one.node.checkLiveness()
+    try await one.node.set(1)
+
+    let two = try await TestNode.start("n2", joining: one)
+
+    for (name, text) in [("members", "\(two.address)\n"), ("names", #""n2""#)] {
+      try await eventually("the file \(name) has n2") {
+        (try? String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8))?.contains(text) == true
+      }
+    }
+    try await two.stop()
+    try await one.stop()
   }
 
   @Test(arguments: [false, true])

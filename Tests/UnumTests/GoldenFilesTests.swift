@@ -4,7 +4,6 @@
 // The expected values are those that the files were written with. `ring(1)` has their key, the test key number 1.
 
 import Foundation
-import NIOPosix
 import TestHelpers
 import Testing
 
@@ -16,10 +15,12 @@ import Testing
   private let plain = Stamp(generation: 17, value: -2)
   private let timed = Stamp(generation: 17, value: -2, timer: .init(duration: .seconds(1800), then: -7))
 
-  /// Copies a data directory of 0.1.0, and returns the path of the copy.
-  private func copy(_ name: String) throws -> String {
+  private let provenance = Provenance(identity: 0x8182_8384, isWrittenAlone: true)
+
+  /// Copies a data directory of a release, and returns the path of the copy.
+  private func copy(_ name: String, of release: String = "0.1.0") throws -> String {
     let copy = FileManager.default.temporaryDirectory.appendingPathComponent("unum-\(UUID().uuidString)").path
-    try FileManager.default.copyItem(atPath: "\(Self.folder)/0.1.0/\(name)", toPath: copy)
+    try FileManager.default.copyItem(atPath: "\(Self.folder)/\(release)/\(name)", toPath: copy)
     return copy
   }
 
@@ -37,8 +38,9 @@ import Testing
     #expect(try DiskFormat.reading(store.image, cluster: cluster).store.last == store.last)
 
     let disk = try Disk(copy, cluster: settings.clusterIdentity)
-    await disk.close(with: nil, within: .longerThanAnyTest, on: MultiThreadedEventLoopGroup.singleton.next())
+    await disk.close()
     #expect(!disk.restored.wasTorn)
+    #expect(disk.provenance == Provenance(), "that release knows no identity and no mark")
     return disk
   }
 
@@ -71,6 +73,39 @@ import Testing
     #expect(disk.restored.votes.promised == Ballot(counter: 9, proposer: 0x0200_0000_0000_0005))
     #expect(disk.restored.votes.accepted == Ballot(counter: 8, proposer: 0x0100_0000_0000_0006))
     #expect(disk.restored.votes.state == ConsensusState(round: 30, stamp: timed, seats: seats))
+  }
+
+  @Test func `a directory of the first release is not marked by the seeds that it has never stored, if it has members`()
+    async throws
+  {
+    let copy = try copy("plain")
+    defer { try? FileManager.default.removeItem(atPath: copy) }
+
+    let disk = try Disk(copy, cluster: "unum", seeds: ["seed-1"])
+    await disk.close()
+
+    #expect(disk.provenance == Provenance())
+    #expect(disk.lastSeen.count == 2)
+  }
+
+  @Test func `a directory of 0.2.0 keeps its identity, its mark and its seeds`() async throws {
+    let copy = try copy("marked", of: "0.2.0")
+    defer { try? FileManager.default.removeItem(atPath: copy) }
+    let directory = try DataDirectory(copy, errors: TransientErrors()) { _, _ in }
+    #expect(directory.loadSeeds() == ["seed-1", "[fd00::1234]:65535"])
+    #expect(directory.loadSharedGeneration() == 10)
+    directory.unlock()
+
+    // The first start writes the record again, which the second one reads.
+    for _ in 1...2 {
+      let disk = try Disk(copy, cluster: "unum")
+      await disk.close()
+
+      #expect(!disk.restored.wasTorn)
+      #expect(disk.restored.stamp == timed)
+      #expect(disk.restored.timeLeft == .milliseconds(61_500))
+      #expect(disk.provenance == provenance)
+    }
   }
 
   @Test(arguments: [(name: "plain", history: [10, 17]), (name: "timed", history: [17])] as [(String, [UInt64])])
@@ -112,12 +147,31 @@ import Testing
     }
   }
 
-  @Test func `a notify is signed as in 0.2.0`() throws {
-    let golden = "SiCHfcePD/4bXsfTiw1RLluEZkEtbXqtqdCp6Vd4GLQ="
+  @Test(arguments: [
+    (isOfMember: false, golden: "SiCHfcePD/4bXsfTiw1RLluEZkEtbXqtqdCp6Vd4GLQ="),
+    (isOfMember: true, golden: "o1pmhFLCYvSUSwDwBSfJedzh7M5RdgIyazd0qsshzrI="),
+  ])
+  func `a notify is signed as in 0.2.0`(isOfMember: Bool, golden: String) throws {
     let notifyKeys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
+    let notify = NotifyContent(timed, by: "n1", provenance: isOfMember ? provenance : nil)
 
-    #expect(notifyKeys.isValidSignature(golden, for: timed, by: "n1"))
-    #expect(notifyKeys.signature(of: timed, by: "n1") == golden)
+    #expect(notifyKeys.isValidSignature(golden, for: notify))
+    #expect(notifyKeys.signature(of: notify) == golden)
+  }
+
+  @Test func `the encrypted notifies of 0.2.0 decrypt, with their identity and their mark`() throws {
+    let golden = try datagrams(in: "0.2.0/notifies.txt")
+    let ring = try EncryptionFixtures.ring(1)
+    let notifies = [
+      "untimed": NotifyContent(plain, by: "n1", provenance: Provenance()),
+      "marked": NotifyContent(timed, by: "n1", provenance: provenance),
+    ]
+    for (name, notify) in notifies {
+      let body = try #require(golden[name])
+
+      #expect(NotifyKeys(ring, cluster: "unum").decrypt(body) == notify)
+      #expect(NotifyBody.decrypt(body, with: ring.first, cluster: Hash.of("unum")) == NotifyBody.encode(notify))
+    }
   }
 
   @Test func `the encrypted notifies of the first release decrypt, and differ from ours only in unused bytes`() throws {
@@ -127,8 +181,7 @@ import Testing
       let body = try #require(golden[name])
       let notify = try #require(NotifyKeys(ring, cluster: "unum").decrypt(body))
 
-      #expect(notify.stamp == stamp)
-      #expect(notify.notifier == "n1")
+      #expect(notify == NotifyContent(stamp, by: "n1", provenance: nil))
       var plaintext = try #require(NotifyBody.decrypt(body, with: ring.first, cluster: Hash.of("unum")))
       for unused in [16..<32, 48..<50].joined() { plaintext[unused] = 0 }
       #expect(plaintext == NotifyBody.encode(notify))

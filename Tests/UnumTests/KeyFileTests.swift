@@ -91,11 +91,11 @@ import UnumText
 
   @Test func `a signature is for exactly one notify, one cluster and one key`() throws {
     let ours = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
-    let signature = ours.signature(of: Self.stamp, by: "n1")
+    let signature = ours.signature(of: NotifyContent(Self.stamp, by: "n1"))
     func isValid(
       _ signature: String, keys: NotifyKeys = ours, stamp: Stamp = Self.stamp, notifier: String = "n1"
     ) -> Bool {
-      keys.isValidSignature(signature, for: stamp, by: notifier)
+      keys.isValidSignature(signature, for: NotifyContent(stamp, by: notifier))
     }
     let rotated = NotifyKeys(try EncryptionFixtures.ring(2, 1), cluster: "unum")
     let otherCluster = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "other")
@@ -112,6 +112,44 @@ import UnumText
     for damaged in ["", "x", String(signature.dropLast()), signature + "=", flippingOneBit(of: signature)] {
       #expect(!isValid(damaged))
     }
+  }
+
+  /// Each identity and mark, and an outsider's lack of both.
+  private static let provenances: [Provenance?] = [
+    nil, Provenance(), Provenance(identity: 1), Provenance(identity: 1 << 24), Provenance(identity: .max),
+    Provenance(isWrittenAlone: true), Provenance(identity: 1, isWrittenAlone: true),
+  ]
+
+  @Test(arguments: provenances)
+  func `a signature covers the identity and the mark`(signed: Provenance?) throws {
+    let keys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
+    let signature = keys.signature(of: NotifyContent(Self.stamp, by: "n1", provenance: signed))
+
+    let accepted = Self.provenances.filter {
+      keys.isValidSignature(signature, for: NotifyContent(Self.stamp, by: "n1", provenance: $0))
+    }
+
+    #expect(accepted == [signed])
+  }
+
+  @Test func `a member's signature does not pass for an outsider whose name ends with the identity's bytes`() throws {
+    let keys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
+    // The identity's bytes are the letters "abcd".
+    let signature = keys.signature(of: NotifyContent(Self.stamp, by: "n1", provenance: .init(identity: 0x6162_6364)))
+
+    #expect(!keys.isValidSignature(signature, for: NotifyContent(Self.stamp, by: "n1abcd\0")))
+  }
+
+  @Test(arguments: provenances)
+  func `an encrypted notify keeps the identity and the mark, and its size shows neither`(provenance: Provenance?) throws
+  {
+    let keys = NotifyKeys(try EncryptionFixtures.ring(1), cluster: "unum")
+    let notify = NotifyContent(Self.stamp, by: "n1", provenance: provenance)
+
+    let body = try #require(keys.encrypt(notify))
+
+    #expect(keys.decrypt(body) == notify)
+    #expect(body.count == (provenance == nil ? 167 : 172))
   }
 
   private func flippingOneBit(of signature: String) -> String {

@@ -93,6 +93,13 @@ import UnumCore
         .memberForgotten(name: "n2", two),
         LogLine(.info, "Member: n2 10.0.0.2:7946 is gone, and no longer listed")
       ),
+      (
+        .peerRefused(two),
+        LogLine(
+          .notice,
+          "Staying apart from 10.0.0.2:7946, which holds the value of another cluster. To join them, stop the side "
+            + "whose value may be lost, and empty its data directories")
+      ),
       (.ready(.synchronised), LogLine(.info, "Ready: this node shares the value with other members")),
       (.ready(.first), LogLine(.info, "Ready: this is the first node")),
       (.ready(.cutOff), LogLine(.info, "Ready: this node serves its own copy until it meets other members")),
@@ -125,8 +132,9 @@ import UnumCore
     (Report.writeOverwritten(.initial, by: .initial), "write_overwritten"),
     (.writeUnknown(.initial, by: .initial), "writes_unknown"),
     (.notifyIgnored(.initial), "notify_ignored"),
+    (.peerRefused(two), "other_cluster"),
   ])
-  func `each loss has the event that alerts look for`(report: Report, event: String) {
+  func `each loss and refusal has the event that alerts look for`(report: Report, event: String) {
     #expect(formatter.lines(for: report)[0].metadata["event"]?.description == event)
   }
 

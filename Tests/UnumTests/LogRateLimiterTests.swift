@@ -3,6 +3,7 @@
 // A line with "NewVal" reports a new value. A `reportInterval` of zero turns the periodic reports off.
 
 import Logging
+import SocketFixtures
 import TestHelpers
 import Testing
 import UnumCore
@@ -13,7 +14,7 @@ import UnumCore
   private let start = Instant(microseconds: 1_000_000_000)
 
   private func makeNodeLog(writingTo lines: Log) throws -> NodeLog {
-    NodeLog(try AgentConfiguration(NodeConfiguration()), logger: lines.logger, published: StatePublisher())
+    NodeLog(try AgentConfiguration(.test()), logger: lines.logger, published: StatePublisher(.test()))
   }
 
   @Test func `a flood is limited to a burst and then one line a second, and the rest is counted`() {

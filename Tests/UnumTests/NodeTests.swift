@@ -266,6 +266,7 @@ import UnumCore
       (.cluster, { $0.cluster = "a\nb" }),
       (.size, { $0.size = 0 }),
       (.dataDirectory, { $0.dataDirectory = "" }),
+      (.trustedNetworks, { $0.trustedNetworks = ["10.0.0.0/33"] }),
     ]
 
     for (setting, change) in cases {
@@ -333,7 +334,7 @@ import UnumCore
     #expect(throws: SecretError.self) { try plain.node.replaceKeys(with: keys) }
     try await plain.stop()
 
-    var configuration = UnumNode.Configuration()
+    var configuration = UnumNode.Configuration(dataDirectory: nil)
     configuration.keys = keys
     let unstarted = UnumNode(configuration: configuration, logger: Log().logger)
     #expect(throws: SecretError.self) { try unstarted.replaceKeys(with: keys) }

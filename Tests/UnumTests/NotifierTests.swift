@@ -28,7 +28,7 @@ import UnumSystem
     }
   }
 
-  @Test func `a notify has the Go tutorial's format, and adds the cluster's name`() async throws {
+  @Test func `a notify has the Go tutorial's format, and adds the cluster's name and identity`() async throws {
     let server = try await RawHTTPServer()
     let notifier = makeNotifier(name: "a b/ü&")
 
@@ -37,9 +37,31 @@ import UnumSystem
     try await eventually("the notify is delivered") { events.all == [.notifyDelivered(member)] }
     #expect(
       server.requests.all[0].text
-        == "POST /notify/-7/3?notifier=a%20b/%C3%BC%26&cluster=our%20own HTTP/1.1\r\n"
+        == "POST /notify/-7/3?notifier=a%20b/%C3%BC%26&cluster=our%20own&identity=0 HTTP/1.1\r\n"
         + "Host: \(server.address)\r\nContent-Length: 0\r\n\r\n")
     #expect(notifier.count(of: .delivered) == 1)
+    await notifier.close()
+    try await server.close()
+  }
+
+  @Test(arguments: [
+    (provenance: Provenance(identity: 0x8000_00AB), query: "&identity=800000ab"),
+    (provenance: Provenance(identity: 1, isWrittenAlone: true), query: "&identity=1&alone=true"),
+  ])
+  func `a signed notify has the identity and the mark in its query`(provenance: Provenance, query: String) async throws
+  {
+    let server = try await RawHTTPServer()
+    let keys = NotifyKeys(try EncryptionFixtures.ring(1, mode: .accept), cluster: "our own")
+    let notifier = makeNotifier()
+    notifier.use(keys)
+    let stamp = Stamp(generation: 3, value: 1)
+
+    notifier.post(stamp, provenance: provenance, to: NotifyTarget(member, http: server.address))
+
+    let request = try await waitFor("the notify arrives") { server.requests.all.first?.text }
+    let signature = keys.signature(of: NotifyContent(stamp, by: "n1", provenance: provenance))
+    #expect(request.contains("&cluster=our%20own\(query) HTTP/1.1\r\n"))
+    #expect(request.contains("\r\nUnum-Signature: \(signature)\r\n"))
     await notifier.close()
     try await server.close()
   }

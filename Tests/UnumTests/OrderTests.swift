@@ -57,12 +57,16 @@ import Testing
   }
 
   @Test func `the later write wins when two nodes meet, however many writes the other node has made`() async throws {
-    let busy = try await TestNode.start("busy")
-    let quiet = try await TestNode.start("quiet")
+    // Without a name, two nodes that were written apart would be two clusters.
+    let busy = try await TestNode.start("busy") { $0.cluster = "shop" }
+    let quiet = try await TestNode.start("quiet") { $0.cluster = "shop" }
     for value: Int64 in [1, 0] { try await busy.node.set(value) }
     let later = try await quiet.node.set(1).stamp
 
-    let bridge = try await TestNode.start("bridge") { $0.seeds = ["\(busy.address)", "\(quiet.address)"] }
+    let bridge = try await TestNode.start("bridge") {
+      $0.cluster = "shop"
+      $0.seeds = ["\(busy.address)", "\(quiet.address)"]
+    }
 
     let all = [busy, quiet, bridge]
     try await eventually("all hold the later write") { all.allSatisfy { $0.node.current == later } }

@@ -1,7 +1,8 @@
 // The readiness and the current value that a node publishes to its application.
 //
 // `show` publishes a state of the core. A new `NodeState` still waits for the cluster's value, and has met no member.
-// `current` is what readers get: nil while a disk or a member may still replace the initial value.
+// `current` is what readers get: nil while the node asks the others, and while a disk or a member may still replace the
+// initial value.
 
 import Testing
 import UnumCore
@@ -10,7 +11,7 @@ import UnumCore
 
 struct PublishedStateTests {
   private func published(_ change: (inout NodeConfiguration) -> Void = { _ in }) -> PublishedState {
-    var configuration = NodeConfiguration()
+    var configuration = NodeConfiguration(dataDirectory: nil)
     change(&configuration)
     return PublishedState(configuration)
   }
@@ -62,9 +63,26 @@ struct PublishedStateTests {
       $0.size = 3
       $0.initialGeneration = 7
     }
+    var node = NodeState()
+    node.isAsking = false
+    state.show(node)
     #expect(state.current == nil)
 
     state.stamp = Stamp(generation: 8, value: 1)
     #expect(state.current == state.stamp)
+  }
+
+  @Test(arguments: [false, true], [false, true])
+  func `a written stamp is current unless the node asks the others, or doubts it`(isAsking: Bool, doubts: Bool) {
+    var state = published { $0.dataDirectory = "data" }
+    state.stamp = Stamp(generation: 8, value: 1)
+    #expect(state.current == nil, "the core has not begun")
+    var node = NodeState()
+    node.isAsking = isAsking
+    node.doubtsValue = doubts
+
+    state.show(node)
+
+    #expect(state.current == (isAsking || doubts ? nil : state.stamp))
   }
 }

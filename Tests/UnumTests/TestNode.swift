@@ -128,10 +128,10 @@ extension UnumNode {
     try await eventually("the voters respond") { (try? await readLinearizable()) != nil }
   }
 
-  /// Does what `/notify` does.
-  func notify(_ stamp: Stamp, from notifier: String = "client") async throws {
+  /// Does what `/notify` does. Only a member gives a provenance.
+  func notify(_ stamp: Stamp, from notifier: String = "client", provenance: Provenance? = nil) async throws {
     _ = try await withCheckedThrowingContinuation { continuation in
-      merge(stamp, from: notifier, via: nil) { continuation.resume(with: $0) }
+      merge(NotifyContent(stamp, by: notifier, provenance: provenance), via: nil) { continuation.resume(with: $0) }
     }
   }
 }

@@ -79,7 +79,7 @@ import UnumCore
     ]
     let stamps = timers.map { Stamp(generation: 1, value: 5, timer: $0) }
 
-    let signatures = stamps.map { notifyKeys.signature(of: $0, by: "n1") }
+    let signatures = stamps.map { notifyKeys.signature(of: NotifyContent($0, by: "n1")) }
 
     #expect(Set(signatures).count == timers.count)
   }

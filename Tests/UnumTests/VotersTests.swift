@@ -272,7 +272,7 @@ import UnumCore
       (["b"], 2_500_000_000_000_001, "initialGeneration: generation 2500000000000001 is too high"),
     ] as [([String], UInt64, String)])
   func `invalid voter settings are refused with the reason`(voters: [String], generation: UInt64, reason: String) {
-    var configuration = UnumNode.Configuration(name: "a")
+    var configuration = UnumNode.Configuration(name: "a", dataDirectory: nil)
     configuration.voters = voters
     configuration.initialGeneration = generation
 

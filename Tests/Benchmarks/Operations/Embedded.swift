@@ -21,7 +21,8 @@ enum Embedded {
       for _ in 0..<5 {
         let seeds = nodes.compactMap { $0.address?.description }
         let node = UnumNode(
-          configuration: .init(seeds: seeds, bind: "127.0.0.1:0"), eventLoopGroup: loop, logger: silentLogger)
+          configuration: .init(seeds: seeds, bind: "127.0.0.1:0", dataDirectory: nil), eventLoopGroup: loop,
+          logger: silentLogger)
         tasks.addTask { try await node.run() }
         try await node.waitUntilReady()
         nodes.append(node)
@@ -45,7 +46,8 @@ enum Embedded {
     let start = ContinuousClock.now
     let memoryBefore = try residentMegabytes()
     let nodes = (0..<count).map { number in
-      let configuration = UnumNode.Configuration(seeds: [loopbackAddress(0)], bind: loopbackAddress(number))
+      let configuration = UnumNode.Configuration(
+        seeds: [loopbackAddress(0)], bind: loopbackAddress(number), dataDirectory: nil)
       return UnumNode(configuration: configuration, eventLoopGroup: loops, logger: silentLogger)
     }
     try await withThrowingTaskGroup(of: Void.self) { tasks in
