@@ -101,10 +101,10 @@ struct FuzzInput {
     let bits = byte()
     guard bits.isSet(0) else { return (.unknown, 0) }
     let (anyAge, anyClock): (UInt64, UInt64) = (integer(), integer())
-    // The decoder caps a greater age, so that one would not survive a round trip.
-    let age = bits.isSet(2) ? anyAge % Stamp.maximumGeneration : anyAge % Self.plausibleSpan
+    // The encoder caps a greater age or clock, so that one would not survive a round trip.
+    let age = bits.isSet(2) ? anyAge & Wire.maximumAge : anyAge % Self.plausibleSpan
     let reading = bits.isSet(3) ? anyClock : clock &+ anyClock % Self.plausibleSpan &- Self.plausibleSpan / 2
-    return (StampAge(duration: .microseconds(age), isKnown: bits.isSet(1)), reading)
+    return (StampAge(duration: .microseconds(age), isKnown: bits.isSet(1)), min(reading, Wire.maximumClock))
   }
 
   /// Four seconds in microseconds, so that ages and clocks fall on both sides of the limits of one and two seconds.
@@ -146,6 +146,9 @@ struct FuzzInput {
     message.sender.cookie = isImpostor ? integer() : FuzzInput.cookie
     (message.age, message.clock) = times(near: clock)
     message.timeLeft = message.stamp.timer?.duration
+    // These two take no input of their own either.
+    message.provenance = Self.provenance(from: message.digest)
+    message.sender.hasSilentSeed = message.digest & 8 != 0
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)
@@ -155,6 +158,12 @@ struct FuzzInput {
       if room >= 0 { message.rumours.append(record) }
     }
     return message
+  }
+
+  /// No identity and no mark for zero. Otherwise one of three identities or none, and perhaps the mark.
+  static func provenance(from number: UInt64) -> Provenance {
+    let identities: [UInt32] = [0, 1, 0x8000_0002, .max]
+    return Provenance(identity: identities[Int(number & 3)], isWrittenAlone: number & 4 != 0)
   }
 
   /// The three bits become bits 10 to 12 of the alarm set. If all three are set, the ack has no alarms field.

@@ -55,7 +55,7 @@ struct NodeRules {
     // Even with forged ages, a write is counted at most once as overwritten or unknown.
     let writes = node.replica.ownWrites
     try expect(writes.overwritten + writes.unknown <= writes.accepted, "\(writes)")
-    if case .notified(_, _, let request) = event {
+    if case .notified(_, _, let request, _) = event {
       try expect(!pendingClientRequests.contains(request), "a notify did not complete at once")
     }
     try checkResponsesToUnverifiedPeers(event, before, effects)
@@ -71,7 +71,7 @@ struct NodeRules {
 
   private mutating func trackRequest(in event: Event) {
     switch event {
-    case .writeRequested(_, let request), .readRequested(let request, _), .notified(_, _, let request):
+    case .writeRequested(_, let request), .readRequested(let request, _), .notified(_, _, let request, _):
       pendingClientRequests.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded, .dialCompleted,
@@ -106,7 +106,7 @@ struct NodeRules {
     case .left:
       try expect(isAskedToLeave, "left without being asked")
       isAskedToLeave = false
-    case .notify(let target, _):
+    case .notify(let target, _, _):
       try expect(target.member.isValidDestination, "a notify to \(target.member)")
       try expect(target.http.hasSameIP(as: target.member), "a notify for \(target.member) goes to \(target.http)")
     case .dial(let address, let http):
@@ -123,10 +123,15 @@ struct NodeRules {
     }
   }
 
+  /// Our plain header, and the one that refuses another cluster's value.
+  private static let responseHeaders: [[UInt8]] = [0, Wire.otherValueFlag].map { flag in
+    Header(flags: flag, cluster: FuzzInput.cluster).bytes
+  }
+
   /// Checks that other nodes could receive and decode the datagram, and remembers it if it is a request.
   private mutating func checkDatagram(_ bytes: [UInt8], _ to: Address) throws(BrokenRule) {
     // The response to an incompatible peer is not a message.
-    if bytes.count == Wire.incompatibleResponseSize, bytes.starts(with: Header(cluster: FuzzInput.cluster).bytes) {
+    if bytes.count == Wire.incompatibleResponseSize, Self.responseHeaders.contains(where: { bytes.starts(with: $0) }) {
       return
     }
     try expect(bytes.count > Wire.kindOffset, "a datagram of \(bytes.count) bytes")

@@ -115,9 +115,10 @@ struct NodeHistory {
     case 13:
       requestCount += 1
       let stamp = input.stamp(near: wall)
-      // A notify has no age and no clock, but the inputs of the corpus have bytes for them.
-      _ = input.times(near: wall)
-      return .notified(stamp, by: input.name(), RequestID(requestCount))
+      // A notify has no age and no clock, so their bytes say whether it is a member's, and with which provenance.
+      let times = input.times(near: wall)
+      let provenance = times.age.isKnown ? FuzzInput.provenance(from: times.clock) : nil
+      return .notified(stamp, by: input.name(), RequestID(requestCount), provenance: provenance)
     case 14:
       let addresses = (0..<input.below(20)).map { _ in input.address() }
       // The node has at most three seeds, so the indices -1 and 3 are always out of range.

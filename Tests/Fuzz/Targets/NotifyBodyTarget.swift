@@ -6,8 +6,10 @@ import UnumCore
 
 /// The fuzz target `notify`.
 enum NotifyBodyTarget {
-  /// Every encrypted body has this size, so that the size reveals nothing.
-  private static let bodySize = 167
+  /// Every encrypted body of a member has this size, so that the size reveals nothing.
+  private static let bodySize = 172
+  /// A body of 0.1.0 lacks the identity and the mark.
+  private static let sizeWithoutProvenance = 167
 
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
     guard let key = ClusterKey(Array(repeating: 7, count: ClusterKey.size)), let ring = KeyRing([key]),
@@ -21,7 +23,7 @@ enum NotifyBodyTarget {
 
     // Decryption also decodes, so both sides are nil unless the bytes are a valid plaintext.
     let decrypted = keys.decrypt(body)
-    try expect(decrypted?.stamp == NotifyBody.decode(bytes)?.stamp, "encryption changed a plaintext")
+    try expect(decrypted == NotifyBody.decode(bytes), "encryption changed a plaintext")
     guard let notify = decrypted else { return }
     try checkRoundTrip(of: notify, keys)
 
@@ -33,7 +35,8 @@ enum NotifyBodyTarget {
 
   private static func checkRoundTrip(of notify: NotifyContent, _ keys: NotifyKeys) throws(BrokenRule) {
     let body = keys.encrypt(notify) ?? []
-    try expect(body.count == bodySize, "a body of \(body.count) bytes reveals something by its size")
+    let size = notify.provenance == nil ? sizeWithoutProvenance : bodySize
+    try expect(body.count == size, "a body of \(body.count) bytes reveals something by its size")
     guard let again = keys.decrypt(body), again == notify else { throw BrokenRule("\(notify) came back changed") }
   }
 }

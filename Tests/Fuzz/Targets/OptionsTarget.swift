@@ -29,7 +29,7 @@ enum OptionsTarget {
       let isFlag = Setting.all.contains { $0.name == name }
       if isFlag { flags[name] = value } else { environment[name] = value }
     }
-    try checkResolving(OptionSources(flags: flags, environment: environment))
+    try checkResolving(OptionSources(flags: flags, environment: environment, accountHome: { "/home/fuzz" }))
   }
 
   private static func checkResolving(_ options: OptionSources) throws(BrokenRule) {
@@ -101,7 +101,7 @@ enum OptionsTarget {
   private static func checkRoundTrip(of agent: AgentConfiguration) throws(BrokenRule) {
     let seeds = agent.seeds.isEmpty ? "none" : agent.seeds.joined(separator: ",")
     let options = OptionSources(
-      flags: ["join": seeds, "bind": agent.bind.description], environment: ["NODE_NAME": agent.name])
+      flags: ["join": seeds, "bind": agent.bind.description, "data": "none"], environment: ["NODE_NAME": agent.name])
     let again = try? AgentConfiguration(options.resolve().node)
     try expect(again?.seeds == agent.seeds, "\(agent.seeds) changes when it is parsed again")
     try expect(again?.bind == agent.bind, "\(agent.bind) changes when it is parsed again")

@@ -13,8 +13,13 @@ import UnumCore
 enum ServerTarget {
   /// The node does not run, so no request changes it. A request that needs the node is parsed, and then waits for ever.
   private static func makeRoutes() -> UnumRoutes {
-    let configuration = UnumNode.Configuration(size: 1, name: "n1", bind: "127.0.0.1:0")
-    return UnumRoutes(node: UnumNode(configuration: configuration, logger: Logger(label: "fuzz")))
+    let configuration = UnumNode.Configuration(size: 1, name: "n1", bind: "127.0.0.1:0", dataDirectory: nil)
+    let node = UnumNode(configuration: configuration, logger: Logger(label: "fuzz"))
+    // A node that still asks the others would show no written stamp.
+    var state = NodeState()
+    state.isAsking = false
+    node.published.change(.readiness) { $0.show(state) }
+    return UnumRoutes(node: node)
   }
 
   /// The first byte says how many of the others arrive in each read, which must not change any response. A third run
@@ -121,7 +126,7 @@ enum ServerTarget {
     let table = ConnectionTable(routes: makeRoutes(), limits: limits, loop: loop, jobs: queue) {
       Instant(microseconds: 0)
     }
-    let client = Client(address: nil)
+    let client = Client(address: Address(ipv4: 0x7F00_0001, port: 50_000))
     let connection = HTTPConnection(client: client, table: table)
     let channel = EmbeddedChannel(handlers: connection.handlers, loop: loop)
 

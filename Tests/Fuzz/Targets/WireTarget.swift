@@ -18,7 +18,7 @@ enum WireTarget {
     try checkIncarnation(message.sender.incarnation)
     try checkAddress(message.sender.address)
     try expect(message.stamp.generation <= Stamp.maximumGeneration, "generation \(message.stamp.generation)")
-    let ages = Duration.zero ... .microseconds(Stamp.maximumGeneration)
+    let ages = Duration.zero ... .microseconds(Wire.maximumAge)
     try expect(ages.contains(message.age.duration), "an age of \(message.age.duration)")
     let minimumSize = message.rumours.count * Wire.smallestRecordSize
     try expect(minimumSize <= size, "\(message.rumours.count) records in \(size) bytes")
