@@ -365,6 +365,10 @@ extension Cluster {
     hosts[host].slot = otherSlot
     hosts[other].slot = slot
     owners.swapAt(slot, otherSlot)
+    // An address that a host has borrowed may have become its own.
+    for swapped in [host, other] where hosts[swapped].borrowedAddress == hosts[swapped].address {
+      hosts[swapped].borrowedAddress = nil
+    }
   }
 
   /// Gives a host an address that no host has had before.

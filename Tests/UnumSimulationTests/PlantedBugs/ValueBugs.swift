@@ -196,8 +196,8 @@ enum ValueBugs {
       bug.delayNewStamps()
     },
     PlantedBug(
-      "a node is deaf in its first four seconds",
-      breaks: .writesAreOnTop, under: [.crash, .writes], for: .seconds(90), onDisk: true
+      "a node is deaf to stamps in its first four seconds",
+      breaks: .writesAreOnTop, under: [.crash, .writes], for: .seconds(90), hasSize: true
     ) { bug in
       var now = Instant(microseconds: 0)
       var started: Instant?
@@ -214,7 +214,7 @@ enum ValueBugs {
       }
       bug.changeEvents { event in
         if let started, now - started >= .seconds(4) { return event }
-        return event.isReceived ? nil : event
+        return event.rewritten { $0.stamp = .initial }
       }
     },
     PlantedBug("a ceiling from a wrong clock refuses all writes", breaks: .writable, noOtherRule: true) { bug in
