@@ -214,6 +214,9 @@ enum ValueBugs {
       }
       bug.changeEvents { event in
         if let started, now - started >= .seconds(4) { return event }
+        if case .notified(_, let notifier, let request, let provenance?) = event {
+          return .notified(.initial, by: notifier, request, provenance: provenance)
+        }
         return event.rewritten { $0.stamp = .initial }
       }
     },
