@@ -114,7 +114,7 @@ struct AlarmFormatterTests {
     seed: SilentSeed, detail: String
   ) {
     let remedy =
-      "Start that seed, or let UDP through to it. Only if the cluster is new, begin without it: "
+      "Start that seed, or let UDP through to it. Only if nobody has written yet, begin without it: "
       + "force a write, or restart with the setting size or the setting startsAlone"
 
     #expect(faults { $0.state.waitReason = .silentSeed(seed) } == [Alarm(.cutOff, detail, remedy: remedy)])

@@ -3,7 +3,7 @@
 //
 // The identity. A cluster with the default name and no voters has one. New nodes propose identities and agree on the
 // least, and a node that is not written takes that of a written one. Two written nodes with different identities refuse
-// each other. A node that was written before it could agree with anybody has none, and merges with anybody.
+// each other. A node that was written before it could agree with its seeds has none, and merges with anybody.
 //
 // The mark. A stamp that was written alone (see `Provenance`) replaces no written stamp, whatever the cluster's name:
 // its holder and the holder of an earlier write refuse each other. A later write has no mark, and ends that.
@@ -20,6 +20,9 @@ struct IdentityKeeper: Sendable {
     case refuse
   }
 
+  /// Whether nodes that we have not met may have agreed on another identity: we still wait for the cluster's value, or
+  /// a majority has begun without one of its seeds.
+  var isProvisional = true
   /// Zero for none.
   private var identity: UInt32
   private var storedIdentity: UInt32
@@ -122,10 +125,9 @@ struct IdentityKeeper: Sendable {
     if usesIdentity, !isWritten || identity == 0 { identity = other.identity }
   }
 
-  /// Drops our proposal if this is our first write, and has come while we still waited. Others may have agreed on
-  /// another identity, and would never take the write.
-  mutating func writeCameEarly(holding ours: Stamp) {
-    if ours.generation == 0 { identity = 0 }
+  /// Drops a provisional identity at our first write, which nodes with another one would never take.
+  mutating func writeCame(holding ours: Stamp) {
+    if isProvisional, ours.generation == 0 { identity = 0 }
   }
 
   // MARK: The disk

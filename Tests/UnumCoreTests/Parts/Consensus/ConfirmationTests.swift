@@ -37,6 +37,20 @@ struct ConfirmationTests {
     #expect(!fixture.vouchesForValue, sourceLocation: sourceLocation)
   }
 
+  @Test func `a new follower that an unconfirmed voter has brought the value waits a minute for a majority`() {
+    var follower = NodeFixture {
+      $0.voters = VoterSet(["p0", "p1", "p2"])
+      $0.size = 5
+    }
+    follower.join([Peer(1).holding(Self.agreed).nonAuthoritative])
+
+    follower.advance(by: .seconds(59))
+    #expect(follower.node.state.unreadyReason == .withoutMajority(met: 2, needed: 3))
+
+    follower.advance(by: .seconds(2))
+    #expect(follower.node.state.valueState == .cutOff)
+  }
+
   // MARK: What confirms
 
   @Test func `a commit confirms a voter`() {

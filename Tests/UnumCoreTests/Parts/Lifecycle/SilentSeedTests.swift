@@ -222,7 +222,7 @@ struct SilentSeedTests {
     ]
 
     for var fixture in fixtures.map(\.fixture) {
-      #expect(fixture.ack?.sender.hasSilentSeed == false)
+      #expect(fixture.ack?.sender.hasSilentSeed == (fixture.node.settings.size != nil))
       Self.expectReadyInThreeSeconds(&fixture)
     }
   }

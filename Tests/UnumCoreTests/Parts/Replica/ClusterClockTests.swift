@@ -190,6 +190,22 @@ struct ClusterClockTests {
     #expect(fixture.clusterOffset == .seconds(-60))
   }
 
+  @Test func `writes that have waited for the start also wait for an ack that spans no stall`() throws {
+    var fixture = NodeFixture { $0.size = 3 }
+    let member = Peer(1).withClock(.seconds(-3600))
+    fixture.requestSet(0)
+    let ping = try #require(fixture.receiveJoin(from: member).sent(.ping).last)
+
+    fixture.skipTime(.seconds(2))
+    let duringBacklog = fixture.receiveAck(for: ping, from: member) + fixture.requestSet(1, id: 2)
+    #expect(fixture.node.state.unreadyReason == nil)
+    #expect(duringBacklog.published.isEmpty)
+
+    fixture.responding = [member]
+    #expect(fixture.advance(by: .seconds(1)).published.map(\.value) == [0, 1])
+    #expect(fixture.node.stamp.generation < fixture.generation(in: .seconds(-3000)))
+  }
+
   // MARK: How long a comparison lasts
 
   @Test func `a comparison outlasts a partition`() {

@@ -189,6 +189,37 @@ struct IdentityTests {
     #expect(fixture.statedIdentity == expected)
   }
 
+  @Test(arguments: [false, true])
+  func `a majority that is first written while a seed is silent has no identity`(hasSeedAnswered: Bool) throws {
+    var fixture = try NodeFixture.joining { $0.size = 3 }.fixture
+    fixture.join([Peer(2).nonAuthoritative])
+    fixture.advance(by: .seconds(5))
+    if hasSeedAnswered { fixture.join([Peer(1).nonAuthoritative]) }
+
+    #expect(fixture.requestSet(1).published.map(\.value) == [1])
+    #expect((fixture.statedIdentity != 0) == hasSeedAnswered)
+  }
+
+  @Test func `nor has it if the silent seed is a member's`() throws {
+    var fixture = try NodeFixture.joining { $0.size = 3 }.fixture
+    var member = Peer(1).withIdentity(40)
+    member.hasSilentSeed = true
+    fixture.join([member])
+    fixture.advance(by: .seconds(5))
+    #expect(fixture.statedIdentity == 40)
+
+    #expect(fixture.requestSet(1).published.map(\.value) == [1])
+    #expect(fixture.statedIdentity == 0)
+  }
+
+  @Test func `without a size, a node that was told the value keeps the identity beside a silent seed`() throws {
+    var fixture = try NodeFixture.joining().fixture
+    fixture.join([Peer(2).withIdentity(40)])
+
+    #expect(fixture.requestSet(1).published.map(\.value) == [1])
+    #expect(fixture.statedIdentity == 40)
+  }
+
   @Test(arguments: [false, true]) func `a write that has waited for readiness keeps the identity`(isForced: Bool) {
     var fixture = Self.unwritten(isReady: false)
 
