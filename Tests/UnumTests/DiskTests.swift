@@ -4,6 +4,7 @@
 // disk by writing the file `probe`.
 
 import Foundation
+import NIOConcurrencyHelpers
 import SystemPackage
 import TestHelpers
 import Testing
@@ -167,6 +168,25 @@ import UnumCore
     #expect(try await openAndClose().provenance == marked)
   }
 
+  @Test func `a node that stops while its disk is busy stores its last stamp with its identity`() async throws {
+    let running = try await TestNode.start { $0.dataDirectory = self.directory }
+    let agent = try #require(running.node.agent)
+    try await running.node.notify(stamp, provenance: Provenance(identity: 7))
+    let unblock = DispatchSemaphore(value: 0)
+    agent.disk?.store(stamp) { _ in unblock.wait() }
+    // The disk takes one stamp at a time, so only the stop can store the second.
+    for generation: UInt64 in 8...9 { try await running.node.notify(Stamp(generation: generation, value: 1)) }
+
+    running.running.cancel()
+    try await eventually("the node has ended") { agent.read { $0.hasEnded } }
+    unblock.signal()
+    try await running.stop()
+
+    let disk = try await openAndClose()
+    #expect(disk.restored.stamp == Stamp(generation: 9, value: 1))
+    #expect(disk.provenance == Provenance(identity: 7))
+  }
+
   @Test func `a write that waited for the disk is logged, even after a burst of notifies`() async throws {
     let log = Log()
     let running = try await TestNode.start(log: log) { $0.dataDirectory = self.directory }
@@ -324,6 +344,43 @@ import UnumCore
     }
     try await two.stop()
     try await one.stop()
+  }
+
+  @Test func `a node that stops stores the members whose turn has not come yet`() async throws {
+    let one = try await TestNode.start {
+      $0.dataDirectory = self.directory
+      $0.diskCheckInterval = .longerThanAnyTest
+    }
+    let agent = try #require(one.node.agent)
+    try await one.node.checkLiveness()
+    // Once no store is scheduled, pretend that one is. Then no change schedules another.
+    try await eventually("no store is scheduled") {
+      agent.isMemberStoreScheduled.withLockedValue { !exchange(&$0, with: true) }
+    }
+    let two = try await TestNode.start("n2", joining: one)
+    try await eventually("n2 is a member") { one.node.members.count == 2 }
+
+    try await one.stop()
+
+    #expect(try await openAndClose().lastSeen.map(\.address) == [two.address])
+    try await two.stop()
+  }
+
+  @Test func `a node stores each later change of its members too`() async throws {
+    let one = try await TestNode.start {
+      $0.dataDirectory = self.directory
+      $0.diskCheckInterval = .longerThanAnyTest
+    }
+    var nodes = [one]
+
+    for name in ["n2", "n3"] {
+      let new = try await TestNode.start(name, joining: one)
+      nodes.append(new)
+      try await eventually("the file has \(name)") {
+        (try? String(contentsOfFile: membersPath, encoding: .utf8))?.contains("\(new.address)\n") == true
+      }
+    }
+    for node in nodes { try await node.stop() }
   }
 
   @Test(arguments: [false, true])
