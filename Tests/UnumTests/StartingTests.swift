@@ -77,6 +77,20 @@ import UnumCore
     await silent.close()
   }
 
+  @Test func `a request waits while the node asks, even if it is already unready`() async {
+    var configuration = UnumNode.Configuration.test()
+    configuration.tuning.joinTimeout = .zero
+    let node = UnumNode(configuration: configuration, logger: Log().logger)
+    var state = NodeState()
+    state.diskFailure = "it is full"
+    node.published.change(.readiness) { $0.show(state) }
+
+    let time = await ContinuousClock().measure { await node.waitBrieflyForValue() }
+
+    #expect(node.readiness == .unready)
+    #expect(time > .milliseconds(900), "no value comes, so the wait takes its whole second")
+  }
+
   // MARK: No value, and a silent seed
 
   @Test func `a new node has no value while its seed is silent, and says why`() async throws {
