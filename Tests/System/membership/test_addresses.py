@@ -214,6 +214,18 @@ def test_a_node_that_starts_while_its_first_seed_is_dead_finds_the_network_of_th
     assert f"Moving from {DOCKER_ADDRESS}" in node.log()
 
 
+def test_a_node_moves_to_the_network_of_a_seed_that_has_only_refused_its_address(network):
+    seed_host, host = network.host("10.0.0.1/24"), network.host("10.0.0.2/24")
+    add_docker_bridge(seed_host, has_container=True)
+    add_docker_bridge(host, has_container=True)
+    # The seed has the address that the node chooses first, so it sends only a refusal, and does not become a member.
+    seed_host.start("--advertise", DOCKER_ADDRESS)
+
+    node = host.start("--join", f"172.17.0.9,{seed_host.address}")
+
+    until(lambda: f"Moving from {DOCKER_ADDRESS}:7946 to 10.0.0.2:7946" in node.log())
+
+
 def test_nodes_that_start_together_beside_a_dead_seed_choose_the_inner_network(network):
     # As in a mesh VPN, each running host has a route to the other. Only the default route leads to the dead one.
     hosts = []
