@@ -123,10 +123,12 @@ extension StartError {
 
   /// This error about a directory that nobody has named, with the other ways out. We never take them unasked: the
   /// directory may hold the value.
-  var ofDefaultDirectory: StartError {
+  func ofDefaultDirectory(_ directory: String) -> StartError {
     guard cause == .machine else { return self }
+    // The directory is named after the UDP port, so its user is a node that has that port.
+    let mending = self == .directoryInUse(directory) ? "stop that node or give this one other ports" : "fix that"
     return StartError(
-      cause, problem, remedy: "fix that, or name another directory, or none for memory,", with: settings)
+      cause, problem, remedy: "\(mending), or name another directory, or none for memory,", with: settings)
   }
 
   /// The error for what is probably a trial, in a directory that a cluster's member has used.

@@ -139,6 +139,7 @@ def test_a_node_exits_if_another_one_has_its_directory(network, host):
 
     assert str(host.home / IN_HOME) in error
     assert error.endswith(BOTH_REMEDIES)
+    assert "give this one other ports" in error
 
 
 @pytest.mark.parametrize("variable", ["HOME", "STATE_DIRECTORY"])
