@@ -46,7 +46,7 @@ enum DiskBugs {
       // The node sees only the second result, so a failure of the first sync is hidden.
       bug.disk = { _, call in call == .sync ? [.sync, .sync] : [call] }
     },
-    onAllDisks("every record is written to the first slot", under: .brokenDisk) { bug in
+    onAllDisks("every record is written to the first slot", under: .brokenDisk, for: .seconds(120)) { bug in
       bug.disk = { _, call in
         guard case .write(let block, let offset) = call else { return [call] }
         let copy = offset < DiskFormat.copySize ? 0 : 1
