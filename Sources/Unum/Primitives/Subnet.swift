@@ -12,14 +12,6 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
     self.length = length
   }
 
-  /// Parses a network, or a single IP address.
-  init?(text: String) {
-    let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-    guard let base = Address(ip: parts[0], port: 0) else { return nil }
-    guard let length = parts.count == 1 ? base.bitWidth : Int(parts[1]) else { return nil }
-    self.init(base, length: length)
-  }
-
   /// The subnet of an address with this mask.
   init?(_ address: Address, mask: Address) {
     let length =
@@ -39,7 +31,7 @@ package struct Subnet: Equatable, Sendable, CustomStringConvertible {
 }
 
 extension Address {
-  fileprivate var bitWidth: Int { isIPv4 ? 32 : 128 }
+  var bitWidth: Int { isIPv4 ? 32 : 128 }
 
   /// The length of the common prefix of two addresses, out of 128 bits.
   func bitsInCommon(with other: Address) -> Int {

@@ -89,3 +89,13 @@ final class NearbyAddresses: Sendable {
     }
   }
 }
+
+extension Subnet {
+  /// Parses a network, or a single IP address.
+  init?(text: String) {
+    let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+    guard let base = Address(ip: parts[0], port: 0) else { return nil }
+    guard let length = parts.count == 1 ? base.bitWidth : Int(parts[1]) else { return nil }
+    self.init(base, length: length)
+  }
+}
