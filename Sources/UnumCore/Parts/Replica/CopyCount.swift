@@ -39,15 +39,14 @@ struct CopyCount {
 
   /// - Parameters:
   ///   - oldest: the least stamp for which a client waits.
-  ///   - isCutOff: whether the node knows of others that it does not reach. After a restart it lists none of them.
+  ///   - isCutOff: whether the node knows of others that it does not reach.
   init(
     _ context: Context, _ disks: StoredStamps, needsVotersDisks: Bool, onOwnDisk: Stamp?, oldest: Stamp, isCutOff: Bool
   ) {
     self.disks = disks
     configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
-    let deadCount = context.settings.size == nil ? max(context.members.unreplacedDead.count, isCutOff ? 1 : 0) : 0
-    memberCount = max(configuredSize, context.members.activeCount + deadCount)
+    memberCount = CopyCount.memberCount(isCutOff: isCutOff, context)
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     if !needsVotersDisks, let voters = context.settings.voters { votersCountedInMemory = voters.names }
     if let onOwnDisk, !votersCountedInMemory.contains(context.identity.name) {
@@ -68,6 +67,15 @@ struct CopyCount {
     }
     safeStamps.sort(by: >)
     storedStamps.sort(by: >)
+  }
+
+  private static func memberCount(isCutOff: Bool, _ context: Context) -> Int {
+    let activeCount = context.members.activeCount
+    if let size = context.settings.size { return max(size, activeCount) }
+    let deadCount = context.members.unreplacedDead.count
+    // A restarted node lists no dead members, but if it is cut off, at least one is missing.
+    if isCutOff, deadCount == 0 { return activeCount + 1 }
+    return activeCount + deadCount
   }
 
   private func findHolders(of oldest: Stamp, _ context: Context) -> [Holder] {

@@ -114,7 +114,8 @@ struct IdentityKeeper: Sendable {
     guard usesIdentity, ours.generation == 0, other.identity != 0 else { return }
     // A ready node may take a write at any moment, so its identity ranks before that of a waiting one.
     let isOtherReady = message.sender.isAuthoritative
-    let ranksFirst = isOtherReady == isAuthoritative ? identity == 0 || other.identity < identity : isOtherReady
+    let isLeast = identity == 0 || other.identity < identity
+    let ranksFirst = isOtherReady == isAuthoritative ? isLeast : isOtherReady
     if ranksFirst { identity = other.identity }
   }
 
