@@ -115,7 +115,7 @@ struct AlarmFormatterTests {
   ) {
     let remedy =
       "Start that seed, or let UDP through to it. Only if nobody has written yet, begin without it: "
-      + "force a write, or restart with the setting size or the setting startsAlone"
+      + "force a write (?force or --force), or restart with the setting size or the setting startsAlone"
 
     #expect(faults { $0.state.waitReason = .silentSeed(seed) } == [Alarm(.cutOff, detail, remedy: remedy)])
   }

@@ -22,17 +22,19 @@ struct FailureFormatterTests {
     #expect(refusal(of: Write(.set(1)), clock: clock).explanation?.missingOptions == advised)
   }
 
-  @Test func `a node that waits for a silent seed names it, and advises forcing a write`() {
+  @Test func `a node that waits for a silent seed tells readers and writers all three ways to begin without it`() {
     let formatter = FailureFormatter(name: "n1", health: nil, configuration: .test())
     let write = AgentState.Request.write(Write(.set(1)), by: .application)
 
     let readError = formatter.notReady(.silentSeed(.own("seed-1")), .notRead)
     let writeError = formatter.notReady(.silentSeed(.own("seed-1")), .notWritten, request: write)
 
-    let cause = "n1 has no value, and its seed seed-1 does not answer"
-    #expect(readError.description.hasPrefix("Not read: \(cause). Start that seed"))
-    #expect(writeError.description.hasPrefix("Not written: \(cause). "))
-    #expect(writeError.explanation?.missingOptions == ["force"])
+    let advice =
+      "n1 has no value, and its seed seed-1 does not answer. Start that seed, or let UDP through to it. Only if nobody "
+      + "has written yet, begin without it: force a write (?force or --force), or restart with the setting size or "
+      + "the setting startsAlone."
+    #expect(readError.description == "Not read: \(advice)")
+    #expect(writeError.description == "Not written: \(advice)")
   }
 
   @Test func `with voters nobody is advised to force a write`() {
