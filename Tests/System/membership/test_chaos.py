@@ -101,6 +101,7 @@ def forgetful_image(program_image):
 
 
 @pytest.mark.alone
+@pytest.mark.release
 def test_an_image_that_loses_the_value_when_all_containers_are_killed_is_found(forgetful_image, chaos):
     # So short a run has no fault but the one that kills all nodes.
     summary = chaos("--image", forgetful_image, "--nodes", "3", "--seconds", "4", "--seed", "1", "--expect", "lost")
@@ -110,6 +111,7 @@ def test_an_image_that_loses_the_value_when_all_containers_are_killed_is_found(f
 
 
 @pytest.mark.alone
+@pytest.mark.release
 def test_containers_with_disks_and_keys_pass(program_image, chaos, leftover_network):
     summary = chaos("--image", program_image, "--encrypted", "--seed", "145465507")
 
