@@ -415,7 +415,7 @@ extension Cluster {
 
   private mutating func forge(to host: Int, as liar: Int) {
     let cookie = nodes[liar].cookie(for: hosts[host].address)
-    invariants.allowForgery(as: hosts[liar].address)
+    invariants.allowForgery(as: hosts[liar].address, on: liar)
     var forgery = adversary.forgery(to: host, as: liar, cookie: cookie, adversaryView)
     // A lying member has the encryption key.
     forgery.bytes = encrypted(forgery.bytes, by: liar)

@@ -168,7 +168,8 @@ struct Invariants {
   }
 
   /// Records that the adversary speaks as this member, whose cookie it has.
-  mutating func allowForgery(as member: Address) {
+  mutating func allowForgery(as member: Address, on host: Int) {
+    receipts.markImpersonated(host)
     stampHistory.markImpersonated(member, incarnations.highest(of: member))
   }
 

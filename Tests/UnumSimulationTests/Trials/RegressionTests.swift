@@ -39,6 +39,23 @@ import UnumCore
 
   // MARK: Lost writes
 
+  @Test func `a member that lies may pass off its failed disk as a copy in memory`() throws {
+    var configuration = ClusterConfiguration(seed: 1, hosts: 2)
+    configuration.disks = [0, 1]
+    var cluster = Cluster(configuration)
+    cluster.run(for: .seconds(5))
+    cluster.perform(.breakDisk(1))
+
+    cluster.perform(.write(0, Write(.set(1), waitFor: .all)))
+    for _ in 0..<10 {
+      cluster.run(for: .milliseconds(100))
+      cluster.perform(.forge(0, as: 1))
+    }
+
+    try #require(cluster.confirmedWaits == 1)
+    try cluster.check()
+  }
+
   /// The rules must not mistake the write's result for the notify's.
   @Test func `the rules track a write that is accepted while a notify is handled`() throws {
     var cluster = Cluster(ClusterConfiguration(seed: 1, hosts: 1))

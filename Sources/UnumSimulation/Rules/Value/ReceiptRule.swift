@@ -21,6 +21,8 @@ struct ReceiptRule: Sendable {
     var held: [Stamp]
     /// All stamps that its disk has synced; empty without a disk.
     var stored: [Stamp]
+    /// Whether the adversary has spoken as this process. Its lies say that the process has no disk.
+    var isImpersonated = false
 
     func hasStored(_ stamp: Stamp) -> Bool { stored.reversed().contains { $0 >= stamp } }
   }
@@ -40,6 +42,11 @@ struct ReceiptRule: Sendable {
   mutating func markSynced(_ stamp: Stamp, on host: Int) {
     guard let process = currentProcess[host] else { return }
     processes[process].stored.append(stamp)
+  }
+
+  mutating func markImpersonated(_ host: Int) {
+    guard let process = currentProcess[host] else { return }
+    processes[process].isImpersonated = true
   }
 
   mutating func markAccepted(_ stamp: Stamp, on host: Int) { accepted[host] = max(accepted[host] ?? stamp, stamp) }
@@ -112,7 +119,7 @@ struct ReceiptRule: Sendable {
     let candidates = holders { $0 >= write }
     // A member with a disk counts for what it has stored. The writer may never have seen that stamp.
     let copies = candidates.count { process in
-      let stamps = process.stored.isEmpty ? process.held : process.stored
+      let stamps = process.stored.isEmpty || process.isImpersonated ? process.held : process.stored
       return stamps.reversed().contains { isCopy($0, transit: transit[$0] ?? .zero) }
     }
     // `checkCopies` finds a count that is too high for any other reason.
