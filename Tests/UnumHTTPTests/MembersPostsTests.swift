@@ -60,6 +60,8 @@ import UnumHummingbird
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
       try await node.waitUntilReady()
       let receiver = Receiver(node: node, client: client, keys: NotifyKeys(keys.ring, cluster: "unum"))
+      // An empty node takes no identity from a post, but one that is written without an identity does.
+      _ = try await receiver.post(Stamp(generation: 6, value: 0), Provenance(), as: form)
       _ = try await receiver.post(held, Provenance(identity: 0xA1), as: form)
       try #require(node.current == held)
       try await test(receiver)

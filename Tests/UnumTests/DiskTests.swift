@@ -171,7 +171,8 @@ import UnumCore
   @Test func `a node that stops while its disk is busy stores its last stamp with its identity`() async throws {
     let running = try await TestNode.start { $0.dataDirectory = self.directory }
     let agent = try #require(running.node.agent)
-    try await running.node.notify(stamp, provenance: Provenance(identity: 7))
+    // The first leaves the node without an identity, so that it takes that of the second.
+    for identity: UInt32 in [0, 7] { try await running.node.notify(stamp, provenance: Provenance(identity: identity)) }
     let unblock = DispatchSemaphore(value: 0)
     agent.disk?.store(stamp) { _ in unblock.wait() }
     // The disk takes one stamp at a time, so only the stop can store the second.

@@ -94,6 +94,13 @@ import UnumCore
         LogLine(.info, "Member: n2 10.0.0.2:7946 is gone, and no longer listed")
       ),
       (
+        .peerIgnored(two),
+        LogLine(
+          .notice,
+          "Staying apart from 10.0.0.2:7946, whose cluster has lost a member at this address. If that is this node's "
+            + "cluster, add 10.0.0.2:7946 to the seeds", about: [.seeds])
+      ),
+      (
         .peerRefused(two),
         LogLine(
           .notice,
@@ -133,6 +140,7 @@ import UnumCore
     (.writeUnknown(.initial, by: .initial), "writes_unknown"),
     (.notifyIgnored(.initial), "notify_ignored"),
     (.peerRefused(two), "other_cluster"),
+    (.peerIgnored(two), "other_cluster"),
   ])
   func `each loss and refusal has the event that alerts look for`(report: Report, event: String) {
     #expect(formatter.lines(for: report)[0].metadata["event"]?.description == event)

@@ -39,7 +39,8 @@ package struct Trial: Sendable {
   }
   /// Whether the last host introduces the others to each other. The other hosts are its seeds, and have no seeds
   /// themselves. The introducer leaves for good before the first fault, so only address books hold the cluster
-  /// together. A restarted process would know nobody, so we leave out kinds of fault that end processes.
+  /// together. A restarted process would know nobody, so we leave out kinds of fault that end processes. The
+  /// cluster has a name, because nothing else tells a host that returns empty from another cluster's first node.
   package var hasIntroducer = false {
     didSet { if hasIntroducer { kinds.removeAll(where: \.endsProcesses) } }
   }
@@ -138,6 +139,7 @@ extension Trial {
   private var configuration: ClusterConfiguration {
     var configuration = ClusterConfiguration(seed: seed, seeds: (0..<hosts).map { seeds(of: $0) })
     configuration.settings = settings
+    if hasIntroducer { configuration.settings.cluster = "introduced" }
     configuration.domain = ".trial\(seed)"
     configuration.disks = disks
     configuration.roles = roles

@@ -146,9 +146,10 @@ struct FuzzInput {
     message.sender.cookie = isImpostor ? integer() : FuzzInput.cookie
     (message.age, message.clock) = times(near: clock)
     message.timeLeft = message.stamp.timer?.duration
-    // These two take no input of their own either.
+    // These three take no input of their own either.
     message.provenance = Self.provenance(from: message.digest)
     message.sender.hasSilentSeed = message.digest & 8 != 0
+    if message.body == .join, message.digest & 16 != 0 { message.missedNode = UInt32(message.digest >> 32) }
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)

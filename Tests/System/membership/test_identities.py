@@ -71,6 +71,38 @@ def test_a_cluster_that_reuses_a_dead_members_address_replaces_no_value(hosts):
     assert is_formed([theirs, stranger])
 
 
+@pytest.mark.parametrize("seeds", [[], ["10.0.0.4"]], ids=["no seed", "silent seed"])
+def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_value(hosts, seeds):
+    ours = hosts[0].start_with_defaults()
+    ours.write(0)
+    member = join(hosts[1], ours)
+    member.kill()
+    until(lambda: ours.statuses()[member.name] == "dead")
+
+    trial = hosts[1].start_with_defaults(*seeds, name="trial", HOME=hosts[2].home, wait=False)
+    until(lambda: f"Staying apart from {ours.address}:7946, whose cluster has lost a member" in trial.log())
+
+    assert trial.ask("GET /get").text.startswith("Not read" if seeds else "42")
+    assert trial.ask("POST /set/1").status == (503 if seeds else 200)
+    assert ours.value() == "0"
+    assert ours.alive_addresses() == {ours.advertised_address()}
+
+
+def test_an_emptied_node_rejoins_a_cluster_that_misses_its_seed_too(hosts):
+    first = hosts[0].start_with_defaults()
+    first.write(1)
+    second = join(hosts[1], first)
+    third = join(hosts[2], second)
+    until(lambda: is_formed([first, second, third]))
+    for node in second, third:
+        node.kill()
+
+    replacement = hosts[2].start_with_defaults(second.address, name="replacement", HOME=hosts[3].home)
+
+    until(lambda: is_formed([first, replacement]))
+    assert replacement.value() == "1"
+
+
 def test_a_post_is_refused_if_it_has_another_identity_or_was_written_alone(start):
     node = start()
     written = node.write(0)

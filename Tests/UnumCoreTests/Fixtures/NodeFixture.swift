@@ -26,6 +26,8 @@ struct Peer: Equatable {
   var isAuthoritative = true
   var isBlockedBySeed = false
   var hasSilentSeed = false
+  /// What its joins say. By default they go to a seed.
+  var missedNode: UInt32?
   var isLossy = false
   var alarms: AlarmSet? = []
   /// Authenticates its datagrams to the node under test.
@@ -56,6 +58,7 @@ struct Peer: Equatable {
     message.provenance = provenance
     message.timeLeft = timeLeft
     if body == .ack { message.alarms = alarms }
+    if body == .join { message.missedNode = missedNode }
     return message
   }
 }

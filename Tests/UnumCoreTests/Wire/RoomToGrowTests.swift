@@ -76,7 +76,7 @@ struct RoomToGrowTests {
   @Test(arguments: [
     (offset: Offset.headerFlags, unusedBits: [2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
-    (offset: Offset.moreFlags, unusedBits: [3, 4, 5]),
+    (offset: Offset.moreFlags, unusedBits: [4, 5]),
     (offset: Offset.bodySize, unusedBits: [5]),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
@@ -104,6 +104,21 @@ struct RoomToGrowTests {
     }
 
     #expect(result == .success(Peer(1).message(.gossip)))
+  }
+
+  @Test func `a join's missed node follows the fields that 0.1.0 reads`() throws {
+    var plain = Peer(1).message(.join)
+    plain.sender.durability = .storing
+    plain.sender.storedGeneration = 7
+    var join = plain
+    join.missedNode = 0xA1A2_A3A4
+
+    let bytes = Wire.encode(join, cluster: Self.cluster)
+
+    #expect(bytes[Offset.moreFlags] == 8)
+    #expect(bytes.dropLast(Wire.checksumSize).suffix(5) == [0xA1, 0xA2, 0xA3, 0xA4, 0])
+    #expect(try Wire.decode(bytes, cluster: Self.cluster) == join)
+    #expect(Self.decode(join) { $0[Offset.headerFlags] = 0 } == .success(plain))
   }
 
   @Test(arguments: 0..<8 as Range<UInt8>)

@@ -40,17 +40,46 @@ import UnumCore
     #expect(cluster.hosts.indices.map(cluster.activeMembers) == [2, 2, 2, 2])
   }
 
-  @Test func `an emptied node at another cluster's address waits for its own seed`() throws {
+  @Test(arguments: [Duration.milliseconds(1500), .seconds(30)])
+  func `an emptied node at another cluster's address waits for its own seed`(silence: Duration) throws {
     var cluster = twoClusters()
     cluster.partition([0], [1])
 
     cluster.perform([.crash(1), .vanish(3), .swapAddresses(1, 3), .wipe(1), .start(1)])
-    cluster.run(for: .milliseconds(1500))
+    cluster.run(for: silence)
+    #expect(cluster.status(of: 1).state.waitReason != nil)
     cluster.heal()
     cluster.run(for: .seconds(10))
 
     try cluster.check()
     #expect(cluster.values == [0, 0, 1, 1])
+  }
+
+  @Test func `a new cluster at the addresses of another's lost members replaces no value`() throws {
+    var cluster = cluster(seeds: [[], .hosts(0), .hosts(0), .hosts(0), [], .hosts(4)])
+    cluster.write(0, on: 0)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([.vanish(2), .vanish(3), .crash(4), .crash(5), .swapAddresses(2, 4), .swapAddresses(3, 5)])
+    cluster.perform([.wipe(4), .wipe(5), .start(4), .start(5)])
+    cluster.run(for: .seconds(20))
+    #expect(cluster.values.suffix(2) == [42, 42])
+    cluster.write(1, on: 5)
+    cluster.run(for: .seconds(10))
+
+    try cluster.check()
+    #expect(cluster.values == [0, 0, 0, 0, 1, 1])
+  }
+
+  @Test(arguments: [1, 2, 3]) func `an emptied node of a chain rejoins although its seed is gone`(host: Int) throws {
+    var cluster = cluster(seeds: [[], .hosts(0), .hosts(1), .hosts(2)])
+    cluster.write(1, on: 0)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([.vanish(host - 1), .vanish(host), .wipe(host), .start(host)])
+
+    try cluster.requireConvergence(within: .seconds(30))
+    #expect(cluster.distinctValues == [1])
   }
 
   @Test func `an emptied first node that hears nobody founds the same cluster again`() throws {
@@ -101,6 +130,24 @@ import UnumCore
     #expect(cluster.distinctValues == [0])
   }
 
+  @Test(arguments: [false, true])
+  func `a value that was written alone does not take the place of a silent seed's`(startsAlone: Bool) throws {
+    var cluster = twoClusters()
+    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: startsAlone), .start(2)])
+    cluster.run(for: .seconds(2))
+    cluster.write(1, on: 2)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([.crash(0), .crash(1), .wipe(1), .start(1), .crash(2), .configure(2, seeds: .hosts(1)), .start(2)])
+    cluster.run(for: .seconds(15))
+    #expect(cluster.status(of: 1).state.waitReason != nil)
+    cluster.perform(.start(0))
+    cluster.run(for: .seconds(10))
+
+    try cluster.check()
+    #expect(cluster.values.prefix(3) == [0, 0, 1])
+  }
+
   // MARK: Silent seeds
 
   @Test func `new nodes wait for a silent seed, also if it is only a member's`() throws {
@@ -118,21 +165,24 @@ import UnumCore
     #expect(cluster.values == [1, 1, 1])
   }
 
-  // MARK: Trials
+  // MARK: The operator
 
-  /// The first node keeps its value in memory, so the second cluster takes it in if it restarts at a reused address.
-  @Test func `some trials leave a node with a foreign value, and emptying it mends that`() async {
-    let summaries = await Parallel.map(Array(1...12 as ClosedRange<UInt64>)) { seed in
-      let kinds: [FaultKind] = [.emptiedDisk, .secondCluster, .triedAlone, .partition, .writes]
-      var trial = Trial(seed: seed, hosts: 3, kinds: kinds, faults: .seconds(20))
-      trial.seedless = 1
-      trial.disks = [1, 2]
-      return trial.run()
-    }
+  @Test func `a trial that has an emptied first node as its seed takes it in, and emptying both mends that`() throws {
+    var cluster = twoClusters()
+    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: true), .start(2)])
+    cluster.run(for: .seconds(2))
+    cluster.write(1, on: 2)
+    cluster.run(for: .seconds(1))
+    cluster.perform([.crash(0), .crash(1), .wipe(0), .start(0), .crash(2), .configure(2, seeds: .hosts(0)), .start(2)])
+    cluster.run(for: .seconds(5))
+    cluster.perform(.start(1))
 
-    #expect(summaries.compactMap(\.violation) == [])
-    #expect(summaries.contains { $0.remedies.foreignValues > 0 })
-    #expect(summaries.contains { $0.remedies == Remedies() })
+    cluster.remedies = Remedies()
+    cluster.settle(within: .seconds(30))
+
+    try cluster.check()
+    #expect(cluster.remedies?.foreignValues == 1)
+    #expect(cluster.distinctValues == [0])
   }
 }
 

@@ -5,17 +5,22 @@
 // least, and a node that is not written takes that of a written one. Two written nodes with different identities refuse
 // each other. A node that was written before it could agree with its seeds has none, and merges with anybody.
 //
-// The mark. A stamp that was written alone (see `Provenance`) replaces no written stamp, whatever the cluster's name:
-// its holder and the holder of an earlier write refuse each other. A later write has no mark, and ends that.
+// An address alone brings no identity. A cluster calls at the address of its lost member for ever, and whoever has that
+// address now may be another cluster's. So a node ignores such calls from another identity, unless it has a `Link`.
 //
-// Rejected: a random identity, which splits a cluster for good when its first node is emptied; and marking the node
-// rather than its stamp, which lets an empty neighbour carry the value in.
+// The mark. A stamp that was written alone (see `Provenance`) replaces no written stamp, whatever the cluster's name:
+// its holder and the holder of an earlier write refuse each other. A later write has no mark, and ends that. An
+// unwritten node needs a link for it too.
+//
+// Rejected: a random identity, which splits a cluster for good when its first node is emptied; marking the node rather
+// than its stamp, which lets an empty neighbour carry the value in; and taking an identity only from our own seeds,
+// which shuts out a replaced node whose seed is gone.
 
 struct IdentityKeeper: Sendable {
   /// What to do with another node's datagram or post.
   enum Verdict {
     case admit
-    /// The sender may be another cluster's, and our seeds may still bring us the value of ours.
+    /// The sender may be another cluster's, but we have no value to tell that by.
     case ignore
     case refuse
   }
@@ -26,6 +31,8 @@ struct IdentityKeeper: Sendable {
   /// Zero for none.
   private var identity: UInt32
   private var storedIdentity: UInt32
+  /// What we admit besides our own: the last provenance that came over a link, and at first our own proposal.
+  private var linked: Provenance
   /// The last generation of the stamp that was written alone, so that the mark covers its timer's end too.
   private var markedGeneration: UInt64?
   /// Until when an unwritten node takes another identity only from a seed.
@@ -43,7 +50,8 @@ struct IdentityKeeper: Sendable {
     usesIdentity = settings.cluster == Settings.defaultCluster && settings.voters == nil
     storedIdentity = stored.identity
     let isNew = stored.identity == 0 && restored.generation == 0 && !settings.startsAlone
-    identity = usesIdentity && isNew ? IdentityKeeper.proposal(context) : stored.identity
+    linked = Provenance(identity: IdentityKeeper.proposal(context))
+    identity = usesIdentity && isNew ? linked.identity : stored.identity
     if stored.isWrittenAlone { markedGeneration = restored.lastGeneration }
     awaitsSeedUntil = settings.seeds.isEmpty ? context.time : context.time + settings.joinTimeout
     nextReportAt = context.time
@@ -64,44 +72,58 @@ struct IdentityKeeper: Sendable {
 
   // MARK: Whom to admit
 
-  /// Judges a datagram, and counts and reports a refusal.
-  /// - Parameters:
-  ///   - target: the address of the request that the datagram responds to, if it does.
-  ///   - isExpected: whether the node at an address is a seed, or no seed is left to answer.
+  /// Judges a datagram, and reports a node from which we stay apart.
+  /// - Parameter target: the address of the request that the datagram responds to, if it does.
   mutating func judge(
-    _ message: Message, inResponseTo target: Address?, holding ours: Stamp, isExpected: (Address) -> Bool,
-    _ context: Context, into outbox: inout Outbox
+    _ message: Message, inResponseTo target: Address?, holding ours: Stamp, link: () -> Link, _ context: Context,
+    into outbox: inout Outbox
   ) -> Verdict {
     let peer = target ?? message.sender.address
-    let verdict = judge(message.stamp, message.provenance, isWritten: message.isWritten, holding: ours, context)
-    if verdict == .refuse {
+    if message.isWritten, judge(message.stamp, message.provenance, holding: ours) == .refuse {
       outbox.counters.drop(.cluster)
-      reportRefusal(of: peer, context, into: &outbox)
-      return verdict
+      report(.peerRefused(peer), context, into: &outbox)
+      return .refuse
     }
-    guard context.time < awaitsSeedUntil, isExpected(peer) else { return verdict }
+    let awaitsSeed = context.time < awaitsSeedUntil
     // A seed that withholds its stamp has not brought us the value yet.
-    if target != nil, !message.withholdsStamp { awaitsSeedUntil = context.time }
-    return .admit
+    if awaitsSeed, target != nil, !message.withholdsStamp, link() == .expected { awaitsSeedUntil = context.time }
+    let seeksLostMember = message.missedNode != nil
+    guard message.isWritten || seeksLostMember, isForeign(message.provenance, holding: ours) else { return .admit }
+    switch link() {
+    case .known where awaitsSeed: return .ignore
+    case .expected, .known:
+      linked = message.provenance
+      return .admit
+    case .unrelated:
+      if seeksLostMember, !awaitsSeed { report(.peerIgnored(peer), context, into: &outbox) }
+      return .ignore
+    }
   }
 
-  /// Judges the holder of a stamp. A written holder may have withheld its stamp.
-  func judge(_ theirs: Stamp, _ other: Provenance, isWritten: Bool, holding ours: Stamp, _ context: Context) -> Verdict
-  {
-    guard isWritten else { return .admit }
-    let hasOtherIdentity = identity != 0 && other.identity != 0 && other.identity != identity
-    guard ours.generation > 0 else { return hasOtherIdentity && context.time < awaitsSeedUntil ? .ignore : .admit }
+  /// Judges the holder of a written stamp, which it may have withheld.
+  func judge(_ theirs: Stamp, _ other: Provenance, holding ours: Stamp) -> Verdict {
+    guard ours.generation > 0 else { return isForeign(other, holding: ours) ? .ignore : .admit }
     let wouldIntrudeHere = other.isWrittenAlone && theirs.lastGeneration > ours.lastGeneration
     let wouldIntrudeThere =
       ours.lastGeneration == markedGeneration && theirs.generation > 0 && ours.lastGeneration > theirs.lastGeneration
-    return hasOtherIdentity || wouldIntrudeHere || wouldIntrudeThere ? .refuse : .admit
+    return differs(other) || wouldIntrudeHere || wouldIntrudeThere ? .refuse : .admit
   }
 
-  /// Reports that we and the node at this address refuse each other.
-  mutating func reportRefusal(of peer: Address, _ context: Context, into outbox: inout Outbox) {
+  private func differs(_ other: Provenance) -> Bool {
+    identity != 0 && other.identity != 0 && other.identity != identity
+  }
+
+  /// Whether we need a link to admit this provenance.
+  private func isForeign(_ other: Provenance, holding ours: Stamp) -> Bool {
+    let mayBeTrial = other.isWrittenAlone && ours.generation == 0
+    return (differs(other) || mayBeTrial) && other != linked
+  }
+
+  /// Reports that we stay apart from a node.
+  mutating func report(_ report: Report, _ context: Context, into outbox: inout Outbox) {
     guard nextReportAt <= context.time else { return }
     nextReportAt = context.time + IdentityKeeper.reportInterval
-    outbox.report(.peerRefused(peer))
+    outbox.report(report)
   }
 
   // MARK: Taking an identity

@@ -62,6 +62,7 @@ struct WrittenAloneTests {
   func `an unwritten node takes the mark with the stamp, stores both, and passes both on`(byPost: Bool) {
     var fixture = NodeFixture { $0.hasDisk = true }
     let other = Peer(3).holding(.earlierWrite)
+    if byPost { fixture.receiveJoin(from: Self.carrier.withUnknownCookie) }
 
     let effects = byPost ? fixture.receivePost(from: Self.carrier) : fixture.join([Self.carrier])
     #expect(effects.stores == [.store(.laterWrite, provenance: Self.mark)])
@@ -75,7 +76,10 @@ struct WrittenAloneTests {
 
   @Test(arguments: [false, true]) func `the mark covers the end of a timed write`(isFromMember: Bool) {
     var fixture = isFromMember ? Self.ready(holding: .initial) : Self.ready(holding: Self.timed, Self.mark)
-    if isFromMember { fixture.receivePost(from: Peer(3).holding(Self.timed).marked) }
+    if isFromMember {
+      fixture.receiveJoin(from: Self.carrier.withUnknownCookie)
+      fixture.receivePost(from: Peer(3).holding(Self.timed).marked)
+    }
     let other = Peer(2).holding(.earlierWrite)
 
     fixture.advance(by: .seconds(10))

@@ -1,0 +1,155 @@
+// A cluster calls at the address of its lost member for ever. Whoever has that address now joins it only over a `Link`.
+//
+// The caller has the identity 60. The node under test is peer 0, and its seed, if any, is peer 1.
+
+import Testing
+
+@testable import UnumCore
+
+struct ReusedAddressTests {
+  private static let seedAddress = Peer(1).address.description
+
+  private static func fingerprint(_ name: String) -> UInt32 { UInt32(truncatingIfNeeded: Hash.of(name)) }
+
+  /// A node that has lost a member at our address, and misses this node too.
+  private static func caller(missing name: String = "elsewhere", holding stamp: Stamp = .laterWrite) -> Peer {
+    var peer = Peer(2).holding(stamp).withIdentity(60)
+    peer.missedNode = fingerprint(name)
+    return peer
+  }
+
+  /// A node whose seed has been silent for as long as it prefers that seed.
+  private static func withSilentSeed() throws -> NodeFixture {
+    var fixture = try NodeFixture.joining().fixture
+    fixture.advance(by: .seconds(3))
+    return fixture
+  }
+
+  private static func answers(_ peer: Peer, on fixture: inout NodeFixture) -> Bool {
+    !fixture.receiveJoin(from: peer).sent(.ack).isEmpty
+  }
+
+  // MARK: The node that has the address now
+
+  @Test(arguments: [Stamp.initial, .laterWrite])
+  func `a first node ignores the caller, and says so once a minute`(stamp: Stamp) {
+    var fixture = NodeFixture()
+    let caller = Self.caller(holding: stamp)
+
+    let effects = fixture.receiveJoin(from: caller)
+
+    #expect(effects.rawDatagrams(to: caller.address) == [])
+    #expect(effects.reports.contains(.peerIgnored(caller.address)))
+    #expect(!fixture.receiveJoin(from: caller).reports.contains(.peerIgnored(caller.address)))
+  }
+
+  @Test func `an empty node takes no value from a cluster that still lists its address`() {
+    var fixture = NodeFixture()
+    let caller = Self.caller()
+
+    #expect(fixture.receivePing(from: caller).rawDatagrams(to: caller.address) == [])
+    #expect(fixture.receivePost(from: caller).results == [.otherCluster])
+    #expect(fixture.node.stamp == .initial)
+  }
+
+  @Test func `a written node ignores a caller that has no value`() {
+    var fixture = NodeFixture(restored: .earlierWrite, provenance: Provenance(identity: 50))
+
+    #expect(!Self.answers(Self.caller(holding: .initial), on: &fixture))
+  }
+
+  @Test func `a node whose seed is silent goes on waiting for it`() throws {
+    var fixture = try Self.withSilentSeed()
+
+    #expect(!Self.answers(Self.caller(), on: &fixture))
+    #expect(fixture.node.state.unreadyReason == .silentSeed(.own("seed")))
+  }
+
+  @Test func `nothing is said while the seed may still answer`() throws {
+    var fixture = try NodeFixture.joining().fixture
+
+    #expect(fixture.receiveJoin(from: Self.caller()).reports == [])
+  }
+
+  // MARK: Links
+
+  @Test(arguments: ["seed", seedAddress]) func `a caller that misses our silent seed is ours`(name: String) throws {
+    var fixture = try Self.withSilentSeed()
+
+    fixture.join([Self.caller(missing: name)])
+
+    #expect(fixture.node.stamp == .laterWrite)
+    #expect(fixture.statedIdentity == 60)
+  }
+
+  @Test(arguments: ["seed", seedAddress]) func `a seed that answers links no caller`(name: String) throws {
+    var (fixture, join) = try NodeFixture.joining()
+    fixture.receiveAck(for: join, from: Peer(1))
+
+    #expect(!Self.answers(Self.caller(missing: name), on: &fixture))
+  }
+
+  @Test func `a caller that we have lost too is ours`() throws {
+    var fixture = NodeFixture()
+    fixture.join([Peer(2)])
+    try fixture.crashAndAwaitDeath(of: Peer(2), within: .seconds(30))
+
+    #expect(Self.answers(Self.caller().inNextIncarnation, on: &fixture))
+  }
+
+  @Test func `a member brings the identity that it has taken`() {
+    var fixture = NodeFixture()
+    fixture.join([Peer(2)])
+
+    fixture.receivePing(from: Self.caller())
+
+    #expect(fixture.node.stamp == .laterWrite)
+  }
+
+  @Test func `a lost member that answers our call is ours`() throws {
+    var fixture = NodeFixture()
+    fixture.join([Peer(2)])
+    try fixture.crashAndAwaitDeath(of: Peer(2), within: .seconds(30))
+    let join = try fixture.advance(untilSent: .join, within: .seconds(30))
+
+    fixture.receiveAck(for: join, from: Self.caller().inNextIncarnation)
+
+    #expect(fixture.node.stamp == .laterWrite)
+  }
+
+  @Test func `a first node admits the cluster that it would found, whatever it has agreed on since`() throws {
+    let proposal = try #require(NodeFixture().statedIdentity)
+    var fixture = NodeFixture(provenance: Provenance(identity: 50))
+
+    #expect(Self.answers(Self.caller().withIdentity(proposal), on: &fixture))
+  }
+
+  @Test(arguments: [Settings.defaultCluster, "shop"])
+  func `a stamp that was written alone needs more than to have us as a seed while ours is silent`(name: String) throws {
+    var fixture = try NodeFixture.joining { $0.cluster = name }.fixture
+    fixture.advance(by: .seconds(3))
+    var trial = Peer(2).holding(.laterWrite).marked
+
+    #expect(!Self.answers(trial, on: &fixture))
+    #expect(fixture.receivePost(from: trial).results == [.otherCluster])
+
+    trial.missedNode = Self.fingerprint("seed")
+    fixture.join([trial])
+    #expect(fixture.node.stamp == .laterWrite)
+  }
+
+  // MARK: The caller
+
+  @Test func `a join names nobody to a seed, and each seed and lost member in turn to a lost member`() throws {
+    var (fixture, join) = try NodeFixture.joining()
+    #expect(join.message.missedNode == nil)
+    fixture.join([Peer(2), Peer(3)])
+    for peer in [Peer(2), Peer(3)] { try fixture.crashAndAwaitDeath(of: peer, within: .seconds(30)) }
+
+    let joins = fixture.advance(by: .seconds(60)).sent(.join)
+
+    let names = ["seed", Peer(2).address.description, Peer(3).address.description]
+    #expect(joins.filter { $0.to == join.to }.allSatisfy { $0.message.missedNode == nil })
+    #expect(Set(joins.filter { $0.to != join.to }.map(\.message.missedNode)) == Set(names.map(Self.fingerprint)))
+  }
+}
