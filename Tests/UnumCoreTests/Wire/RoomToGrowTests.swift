@@ -121,6 +121,25 @@ struct RoomToGrowTests {
     #expect(Self.decode(join) { $0[Offset.headerFlags] = 0 } == .success(plain))
   }
 
+  @Test(arguments: [0, 0xA1] as [UInt32]) func `a missed node follows a challenge, and may be zero`(node: UInt32) throws
+  {
+    var join = Peer(1).message(.join)
+    join.challenge = .max
+    join.missedNode = node
+
+    let bytes = Wire.encode(join, cluster: Self.cluster)
+
+    #expect(Array(bytes.dropLast(Wire.checksumSize).suffix(5)) == node.bigEndianBytes + [0])
+    #expect(try Wire.decode(bytes, cluster: Self.cluster) == join)
+  }
+
+  @Test func `only a join must have the missed node that its flag announces`() {
+    for message in Self.messages {
+      let result = Self.decode(message) { $0[Offset.moreFlags] |= Wire.missedNodeFlag }
+      #expect(result == (message.body == .join ? Self.malformed : .success(message)))
+    }
+  }
+
   @Test(arguments: 0..<8 as Range<UInt8>)
   func `the identity, the age, the clock and their flags have their places`(flags: UInt8) throws {
     var message = Peer(1).message(.gossip)

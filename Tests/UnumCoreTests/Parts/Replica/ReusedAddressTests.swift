@@ -71,7 +71,40 @@ struct ReusedAddressTests {
     #expect(fixture.receiveJoin(from: Self.caller()).reports == [])
   }
 
+  @Test func `nothing is said about a ping, because its sender has lost nobody yet`() {
+    var fixture = NodeFixture()
+
+    #expect(fixture.receivePing(from: Self.caller()).reports == [])
+  }
+
+  @Test func `neither a seed's request nor another node's answer ends the preference for the seed`() throws {
+    var fixture = try NodeFixture.joining().fixture
+
+    fixture.receiveJoin(from: Peer(1).nonAuthoritative)
+    fixture.join([Peer(3).nonAuthoritative])
+
+    #expect(!Self.answers(Self.caller(missing: "seed"), on: &fixture))
+  }
+
   // MARK: Links
+
+  @Test func `any silent seed links a caller, but not by an address that answers`() {
+    var fixture = NodeFixture { $0.seeds = ["other", "seed"] }
+    fixture.resolveSeed(1, to: [Peer(1).address, Peer(3).address])
+    fixture.join([Peer(3).nonAuthoritative])
+    fixture.advance(by: .seconds(3))
+
+    #expect(!Self.answers(Self.caller(missing: Peer(3).address.description), on: &fixture))
+    #expect(Self.answers(Self.caller(missing: Self.seedAddress), on: &fixture))
+  }
+
+  @Test func `a seed that answers under another address is ours at once`() throws {
+    var (fixture, join) = try NodeFixture.joining()
+
+    fixture.receiveAck(for: join, from: Self.caller(), source: join.to)
+
+    #expect(fixture.statedIdentity == 60)
+  }
 
   @Test(arguments: ["seed", seedAddress]) func `a caller that misses our silent seed is ours`(name: String) throws {
     var fixture = try Self.withSilentSeed()
@@ -138,7 +171,38 @@ struct ReusedAddressTests {
     #expect(fixture.node.stamp == .laterWrite)
   }
 
+  @Test func `a stamp that was written alone needs a link even with our own identity`() throws {
+    var fixture = try Self.withSilentSeed()
+    let identity = try #require(fixture.statedIdentity)
+
+    #expect(!Self.answers(Self.caller().withIdentity(identity).marked, on: &fixture))
+  }
+
+  @Test func `a stamp that was written alone needs only to have us as a seed if none of ours is silent`() {
+    var fixture = NodeFixture()
+
+    #expect(Self.answers(Peer(2).holding(.laterWrite).marked, on: &fixture))
+  }
+
+  @Test func `a written node needs no link for an earlier stamp that was written alone`() {
+    var fixture = NodeFixture(restored: .laterWrite, provenance: Provenance(identity: 60))
+
+    #expect(Self.answers(Self.caller(holding: .earlierWrite).marked, on: &fixture))
+  }
+
   // MARK: The caller
+
+  @Test(arguments: [0, 12]) func `a join names one of the last eight losses, or zero without any`(losses: Int) {
+    let context = NodeFixture().node.context
+    let lost = (0..<losses).map { Peer($0 + 1).address }
+    var book = AddressBook(seeds: 0, at: context.time)
+    for address in lost { book.add(address, at: context.time, context.settings) }
+
+    let joins = (1...24 as ClosedRange<UInt64>).map { Outgoing(body: .join, destination: Peer(1).address, nonce: $0) }
+
+    let expected: [UInt32?] = lost.isEmpty ? [0] : lost.suffix(8).map { Self.fingerprint($0.description) }
+    #expect(Set(joins.map { book.missedNode(for: $0, context) }) == Set(expected))
+  }
 
   @Test func `a join names nobody to a seed, and each seed and lost member in turn to a lost member`() throws {
     var (fixture, join) = try NodeFixture.joining()
