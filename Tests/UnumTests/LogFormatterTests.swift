@@ -97,8 +97,8 @@ import UnumCore
         .peerIgnored(two),
         LogLine(
           .notice,
-          "Staying apart from 10.0.0.2:7946, whose cluster has lost a member at this address. If that is this node's "
-            + "cluster, add 10.0.0.2:7946 to the seeds", about: [.seeds])
+          "Staying apart from 10.0.0.2:7946, which may belong to another cluster. If it is of this node's cluster, "
+            + "add 10.0.0.2:7946 to the seeds before you write here", about: [.seeds])
       ),
       (
         .peerRefused(two),

@@ -2,7 +2,7 @@
 // such states by the ground truth, and then requires that the remedy in Unum's alarm works. In any other state nobody
 // helps, so the cluster breaks a rule.
 //
-// - Nodes without a value have taken that of `Guests`, because a seed or a listed member's address led there. The
+// - Nodes have taken the value of `Guests`, because they had no identity, or no value and a seed that led there. The
 //   operator empties those nodes.
 // - Two groups were started and written apart, and have different identities. The operator empties one of them.
 // - No node has a value, and a seed really is silent. The operator forces a write.

@@ -149,7 +149,9 @@ struct FuzzInput {
     // These three take no input of their own either.
     message.provenance = Self.provenance(from: message.digest)
     message.sender.hasSilentSeed = message.digest & 8 != 0
-    if message.body == .join, message.digest & 16 != 0 { message.missedNode = UInt32(message.digest >> 32) }
+    if message.body == .join, message.digest & 16 != 0 {
+      message.referral = Message.Referral(isToSeed: message.digest & 32 != 0, knownNode: UInt32(message.digest >> 32))
+    }
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)

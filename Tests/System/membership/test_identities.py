@@ -80,7 +80,7 @@ def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_
     until(lambda: ours.statuses()[member.name] == "dead")
 
     trial = hosts[1].start_with_defaults(*seeds, name="trial", HOME=hosts[2].home, wait=False)
-    until(lambda: f"Staying apart from {ours.address}:7946, whose cluster has lost a member" in trial.log())
+    until(lambda: f"Staying apart from {ours.address}:7946, which may belong to another" in trial.log())
 
     assert trial.ask("GET /get").text.startswith("Not read" if seeds else "42")
     assert trial.ask("POST /set/1").status == (503 if seeds else 200)

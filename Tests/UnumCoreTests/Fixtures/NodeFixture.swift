@@ -26,8 +26,8 @@ struct Peer: Equatable {
   var isAuthoritative = true
   var isBlockedBySeed = false
   var hasSilentSeed = false
-  /// What its joins say. By default they go to a seed.
-  var missedNode: UInt32?
+  /// What its joins say. Without one, they count as going to a seed.
+  var referral: Message.Referral?
   var isLossy = false
   var alarms: AlarmSet? = []
   /// Authenticates its datagrams to the node under test.
@@ -58,7 +58,7 @@ struct Peer: Equatable {
     message.provenance = provenance
     message.timeLeft = timeLeft
     if body == .ack { message.alarms = alarms }
-    if body == .join { message.missedNode = missedNode }
+    if body == .join { message.referral = referral }
     return message
   }
 }

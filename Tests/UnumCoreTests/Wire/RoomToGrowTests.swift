@@ -76,7 +76,7 @@ struct RoomToGrowTests {
   @Test(arguments: [
     (offset: Offset.headerFlags, unusedBits: [2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
-    (offset: Offset.moreFlags, unusedBits: [4, 5]),
+    (offset: Offset.moreFlags, unusedBits: [5]),
     (offset: Offset.bodySize, unusedBits: [5]),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
@@ -106,26 +106,25 @@ struct RoomToGrowTests {
     #expect(result == .success(Peer(1).message(.gossip)))
   }
 
-  @Test func `a join's missed node follows the fields that 0.1.0 reads`() throws {
+  @Test func `a join's referral follows the fields that 0.1.0 reads`() throws {
     var plain = Peer(1).message(.join)
     plain.sender.durability = .storing
     plain.sender.storedGeneration = 7
     var join = plain
-    join.missedNode = 0xA1A2_A3A4
+    join.referral = Message.Referral(isToSeed: true, knownNode: 0xA1A2_A3A4)
 
     let bytes = Wire.encode(join, cluster: Self.cluster)
 
-    #expect(bytes[Offset.moreFlags] == 8)
+    #expect(bytes[Offset.moreFlags] == 0b11000)
     #expect(bytes.dropLast(Wire.checksumSize).suffix(5) == [0xA1, 0xA2, 0xA3, 0xA4, 0])
     #expect(try Wire.decode(bytes, cluster: Self.cluster) == join)
     #expect(Self.decode(join) { $0[Offset.headerFlags] = 0 } == .success(plain))
   }
 
-  @Test(arguments: [0, 0xA1] as [UInt32]) func `a missed node follows a challenge, and may be zero`(node: UInt32) throws
-  {
+  @Test(arguments: [0, 0xA1] as [UInt32]) func `a referral follows a challenge, and may be zero`(node: UInt32) throws {
     var join = Peer(1).message(.join)
     join.challenge = .max
-    join.missedNode = node
+    join.referral = Message.Referral(isToSeed: false, knownNode: node)
 
     let bytes = Wire.encode(join, cluster: Self.cluster)
 
@@ -133,9 +132,9 @@ struct RoomToGrowTests {
     #expect(try Wire.decode(bytes, cluster: Self.cluster) == join)
   }
 
-  @Test func `only a join must have the missed node that its flag announces`() {
+  @Test func `only a join must have the referral that its flag announces`() {
     for message in Self.messages {
-      let result = Self.decode(message) { $0[Offset.moreFlags] |= Wire.missedNodeFlag }
+      let result = Self.decode(message) { $0[Offset.moreFlags] |= Wire.referralFlag }
       #expect(result == (message.body == .join ? Self.malformed : .success(message)))
     }
   }

@@ -4,7 +4,7 @@
 enum Link {
   /// The sender is our seed, or is `known` while no seed is left to answer.
   case expected
-  /// The sender is a member, answers our request, has us as its seed, or misses a node that we miss.
+  /// The sender is a member, answers our request, has us as its seed, or knows a silent seed of ours.
   case known
   /// The sender only takes us for the member that had our address before.
   case unrelated

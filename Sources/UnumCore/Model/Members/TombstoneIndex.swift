@@ -21,6 +21,9 @@ struct TombstoneIndex: Sendable {
     return number + tombstonesBefore
   }
 
+  /// The position of the tombstone with this number, counted from zero.
+  func position(ofTombstone number: Int) -> Int { positions[number] }
+
   /// Shifts the positions after a member was added to the list.
   mutating func memberInserted(at position: Int, isTombstone: Bool) {
     let index = countBefore(position)

@@ -20,7 +20,7 @@ struct IdentityKeeper: Sendable {
   /// What to do with another node's datagram or post.
   enum Verdict {
     case admit
-    /// The sender may be another cluster's, but we have no value to tell that by.
+    /// The sender may be another cluster's, but not both of us have a value that could be lost.
     case ignore
     case refuse
   }
@@ -87,15 +87,16 @@ struct IdentityKeeper: Sendable {
     let awaitsSeed = context.time < awaitsSeedUntil
     // A seed that withholds its stamp has not brought us the value yet.
     if awaitsSeed, target != nil, !message.withholdsStamp, link() == .expected { awaitsSeedUntil = context.time }
-    let seeksLostMember = message.missedNode != nil
-    guard message.isWritten || seeksLostMember, isForeign(message.provenance, holding: ours) else { return .admit }
+    // A waiting node has only a proposal, which it gives up for ours. But its lost members were of its own cluster.
+    let isSettled = message.isWritten || message.sender.isAuthoritative || message.referral?.isToSeed == false
+    guard isSettled, isForeign(message.provenance, holding: ours) else { return .admit }
     switch link() {
-    case .known where awaitsSeed: return .ignore
+    case .known where awaitsSeed && message.isWritten: return .ignore
     case .expected, .known:
       linked = message.provenance
       return .admit
     case .unrelated:
-      if seeksLostMember, !awaitsSeed { report(.peerIgnored(peer), context, into: &outbox) }
+      if message.body == .join, !awaitsSeed { report(.peerIgnored(peer), context, into: &outbox) }
       return .ignore
     }
   }

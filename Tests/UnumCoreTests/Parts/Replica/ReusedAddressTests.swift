@@ -14,7 +14,7 @@ struct ReusedAddressTests {
   /// A node that has lost a member at our address, and misses this node too.
   private static func caller(missing name: String = "elsewhere", holding stamp: Stamp = .laterWrite) -> Peer {
     var peer = Peer(2).holding(stamp).withIdentity(60)
-    peer.missedNode = fingerprint(name)
+    peer.referral = Message.Referral(isToSeed: false, knownNode: fingerprint(name))
     return peer
   }
 
@@ -52,10 +52,18 @@ struct ReusedAddressTests {
     #expect(fixture.node.stamp == .initial)
   }
 
-  @Test func `a written node ignores a caller that has no value`() {
+  @Test func `a written node ignores a caller that has no value, even if that is still waiting`() {
     var fixture = NodeFixture(restored: .earlierWrite, provenance: Provenance(identity: 50))
 
-    #expect(!Self.answers(Self.caller(holding: .initial), on: &fixture))
+    #expect(!Self.answers(Self.caller(holding: .initial).nonAuthoritative, on: &fixture))
+  }
+
+  @Test(arguments: [false, true]) func `a ping without a value is answered only while its sender waits`(waits: Bool) {
+    var fixture = NodeFixture(restored: .earlierWrite, provenance: Provenance(identity: 50))
+    var peer = Self.caller(holding: .initial)
+    peer.isAuthoritative = !waits
+
+    #expect(fixture.receivePing(from: peer).sent(.ack).isEmpty != waits)
   }
 
   @Test func `a node whose seed is silent goes on waiting for it`() throws {
@@ -122,6 +130,14 @@ struct ReusedAddressTests {
     #expect(!Self.answers(Self.caller(missing: name), on: &fixture))
   }
 
+  @Test func `a caller that has us as a seed is ours`() throws {
+    var fixture = try Self.withSilentSeed()
+    var caller = Self.caller()
+    caller.referral?.isToSeed = true
+
+    #expect(Self.answers(caller, on: &fixture))
+  }
+
   @Test func `a caller that we have lost too is ours`() throws {
     var fixture = NodeFixture()
     fixture.join([Peer(2)])
@@ -161,12 +177,13 @@ struct ReusedAddressTests {
   func `a stamp that was written alone needs more than to have us as a seed while ours is silent`(name: String) throws {
     var fixture = try NodeFixture.joining { $0.cluster = name }.fixture
     fixture.advance(by: .seconds(3))
-    var trial = Peer(2).holding(.laterWrite).marked
+    var trial = Self.caller().withIdentity(0).marked
+    trial.referral?.isToSeed = true
 
     #expect(!Self.answers(trial, on: &fixture))
     #expect(fixture.receivePost(from: trial).results == [.otherCluster])
 
-    trial.missedNode = Self.fingerprint("seed")
+    trial.referral?.knownNode = Self.fingerprint("seed")
     fixture.join([trial])
     #expect(fixture.node.stamp == .laterWrite)
   }
@@ -180,8 +197,10 @@ struct ReusedAddressTests {
 
   @Test func `a stamp that was written alone needs only to have us as a seed if none of ours is silent`() {
     var fixture = NodeFixture()
+    var trial = Self.caller().marked
+    trial.referral?.isToSeed = true
 
-    #expect(Self.answers(Peer(2).holding(.laterWrite).marked, on: &fixture))
+    #expect(Self.answers(trial, on: &fixture))
   }
 
   @Test func `a written node needs no link for an earlier stamp that was written alone`() {
@@ -192,28 +211,30 @@ struct ReusedAddressTests {
 
   // MARK: The caller
 
-  @Test(arguments: [0, 12]) func `a join names one of the last eight losses, or zero without any`(losses: Int) {
+  @Test(arguments: [0, 12]) func `a join names one of the last eight losses, but not its receiver`(losses: Int) {
     let context = NodeFixture().node.context
     let lost = (0..<losses).map { Peer($0 + 1).address }
     var book = AddressBook(seeds: 0, at: context.time)
     for address in lost { book.add(address, at: context.time, context.settings) }
 
-    let joins = (1...24 as ClosedRange<UInt64>).map { Outgoing(body: .join, destination: Peer(1).address, nonce: $0) }
+    let joins = (1...24 as ClosedRange<UInt64>).map { Outgoing(body: .join, destination: Peer(12).address, nonce: $0) }
 
-    let expected: [UInt32?] = lost.isEmpty ? [0] : lost.suffix(8).map { Self.fingerprint($0.description) }
-    #expect(Set(joins.map { book.missedNode(for: $0, context) }) == Set(expected))
+    let names = lost.isEmpty ? [""] : lost.suffix(8).dropLast().map(\.description)
+    #expect(Set(joins.map { book.referral(for: $0, context).knownNode }) == Set(names.map(Self.fingerprint)))
   }
 
-  @Test func `a join names nobody to a seed, and each seed and lost member in turn to a lost member`() throws {
+  @Test func `joins say whether they go to a seed, and name each seed and former member in turn`() throws {
     var (fixture, join) = try NodeFixture.joining()
-    #expect(join.message.missedNode == nil)
-    fixture.join([Peer(2), Peer(3)])
-    for peer in [Peer(2), Peer(3)] { try fixture.crashAndAwaitDeath(of: peer, within: .seconds(30)) }
+    let (lost, departed) = (Peer(2), Peer(3))
+    fixture.join([lost, departed])
+    fixture.silence(departed)
+    fixture.receive(.gossip, from: departed, rumours: [departed.record(.left)])
+    try fixture.crashAndAwaitDeath(of: lost, within: .seconds(30))
 
-    let joins = fixture.advance(by: .seconds(60)).sent(.join)
+    let joins = fixture.advance(by: .seconds(120)).sent(.join)
 
-    let names = ["seed", Peer(2).address.description, Peer(3).address.description]
-    #expect(joins.filter { $0.to == join.to }.allSatisfy { $0.message.missedNode == nil })
-    #expect(Set(joins.filter { $0.to != join.to }.map(\.message.missedNode)) == Set(names.map(Self.fingerprint)))
+    let named = joins.filter { $0.to == lost.address }.compactMap(\.message.referral?.knownNode)
+    #expect(Set(named) == Set(["seed", departed.address.description, departed.name].map(Self.fingerprint)))
+    #expect(joins.allSatisfy { $0.message.referral?.isToSeed == ($0.to == join.to) })
   }
 }
