@@ -70,7 +70,9 @@ struct CopyCount {
   }
 
   private static func memberCount(isCutOff: Bool, _ context: Context) -> Int {
-    let activeCount = context.members.activeCount
+    // A node that leaves is no longer active, but its own copy still counts.
+    let hasLeft = !context.isActive(context.localAddress)
+    let activeCount = context.members.activeCount + (hasLeft ? 1 : 0)
     if let size = context.settings.size { return max(size, activeCount) }
     let deadCount = context.members.unreplacedDead.count
     // A restarted node lists no dead members, but if it is cut off, at least one is missing.

@@ -230,6 +230,18 @@ struct CopyWaitsTests {
     #expect(withSuccessor.needed == 3)
   }
 
+  @Test func `a node that leaves still counts itself among all`() {
+    var fixture = NodeFixture.settled(peers: 2)
+    fixture.responding.removeLast()
+    fixture.advance(by: .seconds(30))
+    var effects = fixture.writeAndWait(for: .all, within: .seconds(1)) + fixture.advance(by: .milliseconds(100))
+
+    effects += fixture.handle(.leaveRequested) + fixture.advance(by: .seconds(1))
+
+    #expect(effects.receipts.map(\.outcome) == [.tooFewCopies])
+    #expect(effects.receipts.map(\.needed) == [3])
+  }
+
   /// A restarted node lists none of the members that it remembers.
   @Test(arguments: [false, true])
   func `without a size, a node that is cut off is not all by itself`(remembersMember: Bool) throws {
