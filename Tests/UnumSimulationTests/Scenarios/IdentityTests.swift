@@ -27,6 +27,16 @@ import UnumCore
     return cluster
   }
 
+  /// Hosts 0 and 1 hold 0. Host 2 has been tried alone, and holds a later 1.
+  private func clusterAndTrial(startsAlone: Bool) -> Cluster {
+    var cluster = twoClusters()
+    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: startsAlone), .start(2)])
+    cluster.run(for: .seconds(2))
+    cluster.write(1, on: 2)
+    cluster.run(for: .seconds(1))
+    return cluster
+  }
+
   // MARK: Two clusters
 
   @Test func `two clusters keep their values when their addresses are reused`() throws {
@@ -114,11 +124,7 @@ import UnumCore
   // MARK: A value that was written alone
 
   @Test func `a value that was written alone stays out until a later write, also without an identity`() throws {
-    var cluster = twoClusters()
-    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: true), .start(2)])
-    cluster.run(for: .seconds(2))
-    cluster.write(1, on: 2)
-    cluster.run(for: .seconds(1))
+    var cluster = clusterAndTrial(startsAlone: true)
 
     cluster.perform([.crash(2), .configure(2, seeds: .hosts(0)), .start(2)])
     cluster.run(for: .seconds(10))
@@ -132,11 +138,7 @@ import UnumCore
 
   @Test(arguments: [false, true])
   func `a value that was written alone does not take the place of a silent seed's`(startsAlone: Bool) throws {
-    var cluster = twoClusters()
-    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: startsAlone), .start(2)])
-    cluster.run(for: .seconds(2))
-    cluster.write(1, on: 2)
-    cluster.run(for: .seconds(1))
+    var cluster = clusterAndTrial(startsAlone: startsAlone)
 
     cluster.perform([.crash(0), .crash(1), .wipe(1), .start(1), .crash(2), .configure(2, seeds: .hosts(1)), .start(2)])
     cluster.run(for: .seconds(15))
@@ -168,11 +170,7 @@ import UnumCore
   // MARK: The operator
 
   @Test func `a trial that has an emptied first node as its seed takes it in, and emptying both mends that`() throws {
-    var cluster = twoClusters()
-    cluster.perform([.crash(2), .crash(3), .wipe(2), .configure(2, seeds: [], startsAlone: true), .start(2)])
-    cluster.run(for: .seconds(2))
-    cluster.write(1, on: 2)
-    cluster.run(for: .seconds(1))
+    var cluster = clusterAndTrial(startsAlone: true)
     cluster.perform([.crash(0), .crash(1), .wipe(0), .start(0), .crash(2), .configure(2, seeds: .hosts(0)), .start(2)])
     cluster.run(for: .seconds(5))
     cluster.perform(.start(1))

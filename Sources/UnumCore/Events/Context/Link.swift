@@ -4,8 +4,8 @@
 enum Link {
   /// The sender is our seed, or is `known` while no seed is left to answer.
   case expected
-  /// The sender is a member, answers our request, has us as its seed, or knows a silent seed of ours.
+  /// The sender is a member or a lost one, answers our request, has us as its seed, or knows a silent seed of ours.
   case known
-  /// The sender only takes us for the member that had our address before.
+  /// Nothing but our address connects us, which a member of the sender's cluster may have had before.
   case unrelated
 }
