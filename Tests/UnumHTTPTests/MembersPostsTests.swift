@@ -1,6 +1,6 @@
 // What a node makes of the identity and the mark in a member's post, in each of its three forms.
 //
-// Each node holds 7.0 with the identity a1, and is then offered the later stamp 8.1.
+// Each node holds 7.0 with the identity that it has proposed, and is then offered the later stamp 8.1.
 
 import HTTPTypes
 import Hummingbird
@@ -9,20 +9,32 @@ import NIOCore
 import SocketFixtures
 import TestHelpers
 import Testing
-import Unum
 import UnumCore
 import UnumHummingbird
 
+@testable import Unum
 @testable import UnumHTTP
 
 @Suite(.ownThreads, .timeLimit(.minutes(20))) struct MembersPostsTests {
   enum Form: CaseIterable { case plain, signed, encrypted }
+  enum Sender { case member, outsider, otherCluster, clusterWithoutIdentity, trial }
 
   /// A node's routes, and the keys with which a member posts to them.
   private struct Receiver {
     let node: UnumNode
     let client: any TestClientProtocol
     let keys: NotifyKeys
+    let identity: UInt32
+
+    func provenance(of sender: Sender) -> Provenance? {
+      switch sender {
+      case .member: Provenance(identity: identity)
+      case .outsider: nil
+      case .otherCluster: Provenance(identity: ~identity)
+      case .clusterWithoutIdentity: Provenance()
+      case .trial: Provenance(identity: identity, isWrittenAlone: true)
+      }
+    }
 
     func post(_ stamp: Stamp, _ provenance: Provenance?, as form: Form) async throws -> TestResponse {
       let notify = NotifyContent(stamp, by: "n2", provenance: provenance)
@@ -59,33 +71,31 @@ import UnumHummingbird
     UnumRoutes(node: node).add(to: router)
     try await Application(router: router, services: [node], logger: Log().logger).test(.router) { client in
       try await node.waitUntilReady()
-      let receiver = Receiver(node: node, client: client, keys: NotifyKeys(keys.ring, cluster: "unum"))
-      // An empty node takes no identity from a post, but one that is written without an identity does.
-      _ = try await receiver.post(Stamp(generation: 6, value: 0), Provenance(), as: form)
-      _ = try await receiver.post(held, Provenance(identity: 0xA1), as: form)
+      let own = try #require(node.agent?.read { $0.node?.provenance(of: .initial) })
+      let receiver = Receiver(
+        node: node, client: client, keys: NotifyKeys(keys.ring, cluster: "unum"), identity: own.identity)
+      _ = try await receiver.post(held, own, as: form)
       try #require(node.current == held)
       try await test(receiver)
     }
   }
 
-  @Test(arguments: Form.allCases, [Provenance(identity: 0xA1), Provenance(), nil])
-  func `a post with the same identity, with none, or from an outsider is merged`(form: Form, provenance: Provenance?)
-    async throws
-  {
+  @Test(arguments: Form.allCases, [Sender.member, .outsider])
+  func `a post with the same identity, or from an outsider, is merged`(form: Form, sender: Sender) async throws {
     try await withReceiver(of: form) { receiver in
-      let response = try await receiver.post(later, provenance, as: form)
+      let response = try await receiver.post(later, receiver.provenance(of: sender), as: form)
 
       #expect(response.status == .ok)
       #expect(receiver.node.current == later)
     }
   }
 
-  @Test(arguments: Form.allCases, [Provenance(identity: 0xB2), Provenance(identity: 0xA1, isWrittenAlone: true)])
-  func `a post with another identity, or of a write made alone, gets 409`(form: Form, provenance: Provenance)
+  @Test(arguments: Form.allCases, [Sender.otherCluster, .clusterWithoutIdentity, .trial])
+  func `a post with another identity or none, or of a write made alone, gets 409`(form: Form, sender: Sender)
     async throws
   {
     try await withReceiver(of: form) { receiver in
-      let response = try await receiver.post(later, provenance, as: form)
+      let response = try await receiver.post(later, receiver.provenance(of: sender), as: form)
 
       let text = String(buffer: response.body)
       #expect(response.status == .conflict)

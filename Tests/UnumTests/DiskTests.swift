@@ -171,8 +171,10 @@ import UnumCore
   @Test func `a node that stops while its disk is busy stores its last stamp with its identity`() async throws {
     let running = try await TestNode.start { $0.dataDirectory = self.directory }
     let agent = try #require(running.node.agent)
-    // The first leaves the node without an identity, so that it takes that of the second.
-    for identity: UInt32 in [0, 7] { try await running.node.notify(stamp, provenance: Provenance(identity: identity)) }
+    try await running.node.waitUntilReady()
+    let provenance = try #require(agent.read { $0.node?.provenance(of: .initial) })
+    try #require(provenance.identity != 0)
+    try await running.node.notify(stamp)
     let unblock = DispatchSemaphore(value: 0)
     agent.disk?.store(stamp) { _ in unblock.wait() }
     // The disk takes one stamp at a time, so only the stop can store the second.
@@ -185,7 +187,7 @@ import UnumCore
 
     let disk = try await openAndClose()
     #expect(disk.restored.stamp == Stamp(generation: 9, value: 1))
-    #expect(disk.provenance == Provenance(identity: 7))
+    #expect(disk.provenance == provenance)
   }
 
   @Test func `a write that waited for the disk is logged, even after a burst of notifies`() async throws {

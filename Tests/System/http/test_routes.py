@@ -76,7 +76,8 @@ def test_a_notify_is_merged_and_logged_with_its_notifier(start):
 
 @pytest.mark.parametrize("query", ["identity=1", "identity=0&alone=true"], ids=["another identity", "written alone"])
 def test_a_members_notify_with_another_clusters_value_is_refused(start, query):
-    node = start().await_writable()
+    # This node has no identity, which a post writes as 0.
+    node = start("--alone").await_writable()
     own = node.write(0)
     later = Stamp(own.generation + 1, value=1)
     notify = f"POST /notify/{later.value}/{later.generation}"
@@ -84,7 +85,6 @@ def test_a_members_notify_with_another_clusters_value_is_refused(start, query):
     assert node.ask(f"{notify}?{query}", ACCEPT_JSON).problem == Problem(409, "other_cluster")
     assert node.stamp() == own
 
-    # A member without an identity merges with anybody.
     assert node.ask(f"{notify}?identity=0").status == 200
     assert node.stamp() == later
 

@@ -9,11 +9,9 @@ import shutil
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.cluster import is_formed
 from unum_harness.commands import run
 from unum_harness.project import PROGRAM
-from unum_harness.stamp import Stamp
 from unum_harness.waiting import until
 
 REFUSED_POSTS = 'unum_http_requests_total{route="notify",status="409"}'
@@ -72,8 +70,9 @@ def test_a_cluster_that_reuses_a_dead_members_address_replaces_no_value(hosts):
 
 
 @pytest.mark.parametrize("seeds", [[], ["10.0.0.4"]], ids=["no seed", "silent seed"])
-def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_value(hosts, seeds):
-    ours = hosts[0].start_with_defaults()
+@pytest.mark.parametrize("settings", [{}, {"ALONE": "yes"}], ids=["identity", "no identity"])
+def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_value(hosts, seeds, settings):
+    ours = hosts[0].start_with_defaults(**settings)
     ours.write(0)
     member = join(hosts[1], ours)
     member.kill()
@@ -81,6 +80,7 @@ def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_
 
     trial = hosts[1].start_with_defaults(*seeds, name="trial", HOME=hosts[2].home, wait=False)
     until(lambda: f"Staying apart from {ours.address}:7946, which may belong to another" in trial.log())
+    until(lambda: REFUSED_POSTS in trial.metrics())
 
     assert trial.ask("GET /get").text.startswith("Not read" if seeds else "42")
     assert trial.ask("POST /set/1").status == (503 if seeds else 200)
@@ -101,21 +101,6 @@ def test_an_emptied_node_rejoins_a_cluster_that_misses_its_seed_too(hosts):
 
     until(lambda: is_formed([first, replacement]))
     assert replacement.value() == "1"
-
-
-def test_a_post_is_refused_if_it_has_another_identity_or_was_written_alone(start):
-    node = start()
-    written = node.write(0)
-    later = Stamp(written.generation + 1, value=1)
-    post = f"POST /notify/{later.value}/{later.generation}"
-
-    # The node's own identity is a hash of 32 bits, and 0 stands for none.
-    for query in "identity=1", "identity=0&alone=true":
-        assert node.ask(f"{post}?{query}", ACCEPT_JSON).problem == Problem(409, "other_cluster"), query
-        assert node.stamp() == written
-
-    assert node.ask(f"{post}?identity=0").status == 200
-    assert node.stamp() == later
 
 
 @pytest.mark.parametrize("settings", [{}, {"CLUSTER_NAME": "shop"}], ids=["default name", "given name"])

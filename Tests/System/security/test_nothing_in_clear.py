@@ -222,7 +222,7 @@ def post_notify(node, body):
 
 
 def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
-    node = start(keys=KEY)
+    node = start("--alone", keys=KEY)
     valid = encrypted_notify(value=7, generation=9)
 
     for case, body, status in [
@@ -247,7 +247,8 @@ def test_an_encrypted_notify_is_merged_only_if_it_is_valid(start):
 
 
 def test_an_encrypted_notify_with_another_clusters_value_is_refused(start):
-    node = start(keys=KEY).await_writable()
+    # This node has no identity, which a post writes as 0.
+    node = start("--alone", keys=KEY).await_writable()
     own = node.write(0)
     later = {"value": 1, "generation": own.generation + 1}
 

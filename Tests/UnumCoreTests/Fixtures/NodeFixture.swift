@@ -16,7 +16,7 @@ struct Peer: Equatable {
   var version = SoftwareVersion(0, 1, 0)
   var clusterSize: UInt16?
   var stamp = Stamp.initial
-  /// By default the peer has no identity, so it merges with any node.
+  /// By default the peer has no identity, so no node refuses it.
   var provenance = Provenance()
   /// The age that the peer states. It does not grow.
   var age = StampAge.unknown

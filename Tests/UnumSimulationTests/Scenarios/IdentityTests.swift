@@ -121,6 +121,61 @@ import UnumCore
     #expect(cluster.distinctValues == [0])
   }
 
+  // MARK: A cluster without an identity
+
+  /// Hosts 0 to 2 hold 0, and have no identity, as after an upgrade from 0.1.0. Host 3 has no seeds, and is down.
+  private func clusterWithoutIdentity() -> Cluster {
+    var cluster = cluster(seeds: [[], .hosts(0), .hosts(1), []])
+    for host in 0...3 { cluster.perform([.crash(host), .wipe(host)]) }
+    cluster.perform([.configure(0, seeds: [], startsAlone: true), .start(0)])
+    cluster.run(for: .seconds(2))
+    cluster.write(0, on: 0)
+    cluster.perform([.configure(0, seeds: []), .start(1), .start(2)])
+    cluster.run(for: .seconds(4))
+    #expect(cluster.hosts.prefix(3).map(\.provenance.identity) == [0, 0, 0])
+    return cluster
+  }
+
+  @Test(arguments: [Action.crash(2), .vanish(2)], [Duration.seconds(2), .seconds(20)])
+  func `a new node at the lost address of a cluster without an identity replaces no value`(
+    loss: Action, writesAfter: Duration
+  ) throws {
+    var cluster = clusterWithoutIdentity()
+
+    cluster.perform([loss, .swapAddresses(2, 3), .start(3)])
+    cluster.run(for: writesAfter)
+    #expect(cluster.values[3] == 42)
+    cluster.write(1, on: 3)
+    cluster.run(for: .seconds(20))
+
+    try cluster.check()
+    #expect(cluster.values == [0, 0, 0, 1])
+  }
+
+  @Test func `a member without an identity at another cluster's lost address keeps its own value`() throws {
+    var cluster = clusterWithoutIdentity()
+    cluster.perform([.crash(2), .wipe(2), .start(3), .move(2), .configure(2, seeds: .hosts(3)), .start(2)])
+    cluster.run(for: .seconds(4))
+    cluster.write(1, on: 3)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([.crash(1), .crash(2), .swapAddresses(1, 2), .start(1)])
+    cluster.run(for: .seconds(20))
+
+    try cluster.check()
+    #expect(cluster.values == [0, 0, 1, 1])
+  }
+
+  @Test(arguments: [0, 1, 2]) func `an emptied node of a cluster without an identity never shows 42`(host: Int) throws {
+    var cluster = clusterWithoutIdentity()
+
+    cluster.perform([.vanish(host), .wipe(host), .start(host)])
+    while cluster.status(of: host).state.waitReason != nil { cluster.run(for: .milliseconds(50)) }
+
+    #expect(cluster.values[host] == 0)
+    try cluster.check()
+  }
+
   // MARK: A value that was written alone
 
   @Test func `a value that was written alone stays out until a later write, also without an identity`() throws {

@@ -3,10 +3,11 @@
 //
 // The identity. A cluster with the default name and no voters has one. New nodes propose identities and agree on the
 // least, and a node that is not written takes that of a written one. Two written nodes with different identities refuse
-// each other. A node that was written before it could agree with its seeds has none, and merges with anybody.
+// each other. A node that was written before it could agree with its seeds has none, and refuses no identity.
 //
 // An address alone brings no identity. A cluster calls at the address of its lost member for ever, and whoever has that
 // address now may be another cluster's. So a node ignores such calls from another identity, unless it has a `Link`.
+// That also holds if only one of the two has an identity.
 //
 // The mark. A stamp that was written alone (see `Provenance`) replaces no written stamp, whatever the cluster's name:
 // its holder and the holder of an earlier write refuse each other. A later write has no mark, and ends that. An
@@ -20,7 +21,7 @@ struct IdentityKeeper: Sendable {
   /// What to do with another node's datagram or post.
   enum Verdict {
     case admit
-    /// The sender may be another cluster's, but not both of us have a value that could be lost.
+    /// The sender may be another cluster's. With a `Link` we would admit it.
     case ignore
     case refuse
   }
@@ -79,7 +80,7 @@ struct IdentityKeeper: Sendable {
     into outbox: inout Outbox
   ) -> Verdict {
     let peer = target ?? message.sender.address
-    if message.isWritten, judge(message.stamp, message.provenance, holding: ours) == .refuse {
+    if message.isWritten, refuses(message.stamp, message.provenance, holding: ours) {
       outbox.counters.drop(.cluster)
       report(.peerRefused(peer), context, into: &outbox)
       return .refuse
@@ -87,11 +88,10 @@ struct IdentityKeeper: Sendable {
     let awaitsSeed = context.time < awaitsSeedUntil
     // A seed that withholds its stamp has not brought us the value yet.
     if awaitsSeed, target != nil, !message.withholdsStamp, link() == .expected { awaitsSeedUntil = context.time }
-    // A waiting node has only a proposal, which it gives up for ours. But its lost members were of its own cluster.
-    let isSettled = message.isWritten || message.sender.isAuthoritative || message.referral?.isToSeed == false
-    guard isSettled, isForeign(message.provenance, holding: ours) else { return .admit }
+    guard IdentityKeeper.speaksForCluster(message), isForeign(message.provenance, holding: ours) else { return .admit }
     switch link() {
-    case .known where awaitsSeed && message.isWritten: return .ignore
+    // A plain stamp without an identity need not wait: it can still be merged with our seed's.
+    case .known where awaitsSeed && message.isWritten && message.provenance != Provenance(): return .ignore
     case .expected, .known:
       linked = message.provenance
       return .admit
@@ -101,23 +101,35 @@ struct IdentityKeeper: Sendable {
     }
   }
 
-  /// Judges the holder of a written stamp, which it may have withheld.
+  /// Whether the sender brings a cluster's value or identity.
+  private static func speaksForCluster(_ message: Message) -> Bool {
+    if message.isWritten { return true }
+    // A waiting node has only a proposal, which it gives up for ours. But its lost members were of its own cluster.
+    let isSettled = message.sender.isAuthoritative || message.referral?.isToSeed == false
+    return isSettled && message.provenance.identity != 0
+  }
+
+  /// Judges a post, which brings a written stamp.
   func judge(_ theirs: Stamp, _ other: Provenance, holding ours: Stamp) -> Verdict {
-    guard ours.generation > 0 else { return isForeign(other, holding: ours) ? .ignore : .admit }
+    if refuses(theirs, other, holding: ours) { return .refuse }
+    return isForeign(other, holding: ours) ? .ignore : .admit
+  }
+
+  /// Whether this written stamp and ours are the values of different clusters, so that no link can join us.
+  private func refuses(_ theirs: Stamp, _ other: Provenance, holding ours: Stamp) -> Bool {
+    guard ours.generation > 0 else { return false }
+    let identitiesDiffer = identity != 0 && other.identity != 0 && other.identity != identity
     let wouldIntrudeHere = other.isWrittenAlone && theirs.lastGeneration > ours.lastGeneration
     let wouldIntrudeThere =
       ours.lastGeneration == markedGeneration && theirs.generation > 0 && ours.lastGeneration > theirs.lastGeneration
-    return differs(other) || wouldIntrudeHere || wouldIntrudeThere ? .refuse : .admit
-  }
-
-  private func differs(_ other: Provenance) -> Bool {
-    identity != 0 && other.identity != 0 && other.identity != identity
+    return identitiesDiffer || wouldIntrudeHere || wouldIntrudeThere
   }
 
   /// Whether we need a link to admit this provenance.
   private func isForeign(_ other: Provenance, holding ours: Stamp) -> Bool {
+    let isOtherIdentity = usesIdentity && other.identity != identity
     let mayBeTrial = other.isWrittenAlone && ours.generation == 0
-    return (differs(other) || mayBeTrial) && other != linked
+    return (isOtherIdentity || mayBeTrial) && other != linked
   }
 
   /// Reports that we stay apart from a node.

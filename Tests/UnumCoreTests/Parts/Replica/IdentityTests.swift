@@ -113,9 +113,9 @@ struct IdentityTests {
   }
 
   @Test(arguments: [0, 60] as [UInt32])
-  func `an unwritten node takes the identity in a post, if that is none or has come over a link`(identity: UInt32) {
+  func `an unwritten node takes the identity in a post, if that has come over a link`(identity: UInt32) {
     var fixture = Self.unwritten(isReady: true)
-    fixture.receiveJoin(from: Peer(3).withUnknownCookie.holding(.laterWrite).withIdentity(60))
+    fixture.receiveJoin(from: Peer(3).withUnknownCookie.holding(.laterWrite).withIdentity(identity))
 
     fixture.receivePost(from: Peer(2).withIdentity(40))
     #expect(fixture.statedIdentity == 50, "an unwritten member's post")

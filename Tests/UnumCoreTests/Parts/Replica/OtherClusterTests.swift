@@ -75,8 +75,8 @@ struct OtherClusterTests {
     #expect(fixture.node.stamp == Self.ownStamp)
   }
 
-  @Test(arguments: [Provenance(identity: 50), Provenance(), nil])
-  func `a post with our identity or with none is merged, and so is an outsider's`(provenance: Provenance?) {
+  @Test(arguments: [Provenance(identity: 50), nil])
+  func `a post with our identity is merged, and so is an outsider's`(provenance: Provenance?) {
     var fixture = Self.written()
 
     let effects = fixture.handle(.notified(.laterWrite, by: "other", RequestID(1), provenance: provenance))

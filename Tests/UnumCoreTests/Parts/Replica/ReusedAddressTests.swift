@@ -94,6 +94,47 @@ struct ReusedAddressTests {
     #expect(!Self.answers(Self.caller(missing: "seed"), on: &fixture))
   }
 
+  // MARK: One side has no identity
+
+  /// Our stamp and identity, and the caller's identity.
+  private static let oneSided: [(Stamp, UInt32, UInt32)] = [
+    (.initial, 50, 0), (.earlierWrite, 50, 0), (.earlierWrite, 0, 60),
+  ]
+
+  @Test(arguments: oneSided)
+  func `a caller's datagrams and posts are ignored, but not refused`(stamp: Stamp, ours: UInt32, theirs: UInt32) {
+    var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours))
+    let caller = Self.caller().withIdentity(theirs)
+
+    let effects = fixture.receiveJoin(from: caller) + fixture.receivePing(from: caller)
+
+    #expect(effects.rawDatagrams(to: caller.address) == [])
+    #expect(effects.reports.contains(.peerIgnored(caller.address)))
+    #expect(fixture.receivePost(from: caller).results == [.otherCluster])
+    #expect(fixture.node.stamp == stamp)
+  }
+
+  @Test(arguments: oneSided) func `a link admits the caller's posts too`(stamp: Stamp, ours: UInt32, theirs: UInt32) {
+    var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours))
+    var caller = Self.caller().withIdentity(theirs).withUnknownCookie
+    caller.referral?.isToSeed = true
+
+    #expect(Self.answers(caller, on: &fixture))
+    #expect(fixture.receivePost(from: caller).results == [.done(.laterWrite)])
+  }
+
+  @Test func `a caller with neither a value nor an identity needs no link`() {
+    var fixture = NodeFixture()
+
+    #expect(Self.answers(Self.caller(holding: .initial).withIdentity(0), on: &fixture))
+  }
+
+  @Test func `a stamp that was written alone waits for our seed, even if it has a link and no identity`() throws {
+    var fixture = try NodeFixture.joining().fixture
+
+    #expect(!Self.answers(Self.caller(missing: "seed").withIdentity(0).marked, on: &fixture))
+  }
+
   // MARK: Links
 
   @Test func `any silent seed links a caller, but not by an address that answers`() {
