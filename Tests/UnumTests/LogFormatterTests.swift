@@ -98,7 +98,7 @@ import UnumCore
         LogLine(
           .notice,
           "Staying apart from 10.0.0.2:7946, which may belong to another cluster. If it is of this node's cluster, "
-            + "add 10.0.0.2:7946 to the seeds before you write here", about: [.seeds])
+            + "add 10.0.0.2:7946 to the seeds. Both then keep only the later write", about: [.seeds])
       ),
       (
         .peerRefused(two),

@@ -74,7 +74,7 @@ def test_a_notify_is_merged_and_logged_with_its_notifier(start):
     until(lambda: f"Notifier: {name_cut_to_64_bytes} client=" in node.log())
 
 
-@pytest.mark.parametrize("query", ["identity=1", "identity=0&alone=true"], ids=["another identity", "written alone"])
+@pytest.mark.parametrize("query", ["identity=1", "identity=0&alone=true"], ids=["unknown identity", "written alone"])
 def test_a_members_notify_with_another_clusters_value_is_refused(start, query):
     # This node has no identity, which a post writes as 0.
     node = start("--alone").await_writable()

@@ -166,10 +166,13 @@ import UnumCore
     #expect(cluster.values == [0, 0, 1, 1])
   }
 
-  @Test(arguments: [0, 1, 2]) func `an emptied node of a cluster without an identity never shows 42`(host: Int) throws {
+  @Test(arguments: [0, 1, 2], [Duration.zero, .milliseconds(300), .milliseconds(700)])
+  func `an emptied node of a cluster without an identity never shows 42`(host: Int, downtime: Duration) throws {
     var cluster = clusterWithoutIdentity()
 
-    cluster.perform([.vanish(host), .wipe(host), .start(host)])
+    cluster.perform([.vanish(host), .wipe(host)])
+    cluster.run(for: downtime)
+    cluster.perform(.start(host))
     while cluster.status(of: host).state.waitReason != nil { cluster.run(for: .milliseconds(50)) }
 
     #expect(cluster.values[host] == 0)

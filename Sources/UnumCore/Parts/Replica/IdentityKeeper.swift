@@ -90,14 +90,16 @@ struct IdentityKeeper: Sendable {
     if awaitsSeed, target != nil, !message.withholdsStamp, link() == .expected { awaitsSeedUntil = context.time }
     guard IdentityKeeper.speaksForCluster(message), isForeign(message.provenance, holding: ours) else { return .admit }
     switch link() {
-    // A plain stamp without an identity need not wait: it can still be merged with our seed's.
-    case .known where awaitsSeed && message.isWritten && message.provenance != Provenance(): return .ignore
-    case .expected, .known:
-      linked = message.provenance
-      return .admit
     case .unrelated:
       if message.body == .join, !awaitsSeed { report(.peerIgnored(peer), context, into: &outbox) }
       return .ignore
+    // Many clusters have no identity, so this link must admit no other sender. Waiting for our seed would gain nothing,
+    // because the link would admit this one afterwards too.
+    case _ where message.provenance == Provenance(): return .admit
+    case .known where awaitsSeed && message.isWritten: return .ignore
+    case .expected, .known:
+      linked = message.provenance
+      return .admit
     }
   }
 

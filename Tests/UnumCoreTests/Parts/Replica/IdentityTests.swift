@@ -112,16 +112,15 @@ struct IdentityTests {
     #expect(fixture.statedIdentity == identity)
   }
 
-  @Test(arguments: [0, 60] as [UInt32])
-  func `an unwritten node takes the identity in a post, if that has come over a link`(identity: UInt32) {
+  @Test func `an unwritten node takes the identity in a post, if that has come over a link`() {
     var fixture = Self.unwritten(isReady: true)
-    fixture.receiveJoin(from: Peer(3).withUnknownCookie.holding(.laterWrite).withIdentity(identity))
+    fixture.receiveJoin(from: Peer(3).withUnknownCookie.holding(.laterWrite).withIdentity(60))
 
     fixture.receivePost(from: Peer(2).withIdentity(40))
     #expect(fixture.statedIdentity == 50, "an unwritten member's post")
 
-    fixture.receivePost(from: Peer(2).holding(.laterWrite).withIdentity(identity))
-    #expect(fixture.statedIdentity == identity)
+    fixture.receivePost(from: Peer(2).holding(.laterWrite).withIdentity(60))
+    #expect(fixture.statedIdentity == 60)
   }
 
   @Test func `a node takes no identity from a peer that it has not verified`() {

@@ -114,13 +114,40 @@ struct ReusedAddressTests {
     #expect(fixture.node.stamp == stamp)
   }
 
-  @Test(arguments: oneSided) func `a link admits the caller's posts too`(stamp: Stamp, ours: UInt32, theirs: UInt32) {
+  @Test(arguments: oneSided) func `a link joins the two`(stamp: Stamp, ours: UInt32, theirs: UInt32) {
     var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours))
-    var caller = Self.caller().withIdentity(theirs).withUnknownCookie
+    var caller = Self.caller().withIdentity(theirs)
     caller.referral?.isToSeed = true
 
+    fixture.join([caller])
+
+    #expect(fixture.node.stamp == .laterWrite)
+  }
+
+  @Test func `a link with one node that has no identity admits no other`() {
+    var fixture = NodeFixture(restored: .earlierWrite, provenance: Provenance(identity: 50))
+    fixture.join([Peer(3).holding(.earlierWrite)])
+    let caller = Self.caller().withIdentity(0)
+
+    #expect(!Self.answers(caller, on: &fixture))
+    #expect(fixture.receivePost(from: caller).results == [.otherCluster])
+  }
+
+  @Test func `a caller of 0.1.0, whose joins have no referral, is ours`() {
+    var fixture = NodeFixture()
+
+    #expect(Self.answers(Peer(2).holding(.laterWrite), on: &fixture))
+  }
+
+  @Test func `a link lets in no post of another identity once we are written`() {
+    var fixture = NodeFixture(provenance: Provenance(identity: 50))
+    var caller = Self.caller().withUnknownCookie
+    caller.referral?.isToSeed = true
     #expect(Self.answers(caller, on: &fixture))
-    #expect(fixture.receivePost(from: caller).results == [.done(.laterWrite)])
+    fixture.receivePost(from: Peer(3).holding(.earlierWrite).withIdentity(50))
+
+    #expect(fixture.receivePost(from: caller).results == [.otherCluster])
+    #expect(fixture.node.stamp == .earlierWrite)
   }
 
   @Test func `a caller with neither a value nor an identity needs no link`() {
