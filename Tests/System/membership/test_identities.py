@@ -69,8 +69,11 @@ def test_a_cluster_that_reuses_a_dead_members_address_replaces_no_value(hosts):
     assert is_formed([theirs, stranger])
 
 
-@pytest.mark.parametrize("seeds", [[], ["10.0.0.4"]], ids=["no seed", "silent seed"])
-@pytest.mark.parametrize("settings", [{}, {"ALONE": "yes"}], ids=["identity", "no identity"])
+@pytest.mark.parametrize(
+    ("seeds", "settings"),
+    [([], {}), (["10.0.0.4"], {}), (["10.0.0.4"], {"ALONE": "yes"})],
+    ids=["no seed", "silent seed", "silent seed, and a cluster without an identity"],
+)
 def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_value(hosts, seeds, settings):
     ours = hosts[0].start_with_defaults(**settings)
     ours.write(0)

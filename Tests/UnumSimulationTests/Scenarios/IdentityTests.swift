@@ -130,22 +130,22 @@ import UnumCore
     cluster.perform([.configure(0, seeds: [], startsAlone: true), .start(0)])
     cluster.run(for: .seconds(2))
     cluster.write(0, on: 0)
-    cluster.perform([.configure(0, seeds: []), .start(1), .start(2)])
+    cluster.run(for: .seconds(1))
+    cluster.perform([.crash(0), .configure(0, seeds: []), .start(0), .start(1), .start(2)])
     cluster.run(for: .seconds(4))
     #expect(cluster.hosts.prefix(3).map(\.provenance.identity) == [0, 0, 0])
     return cluster
   }
 
-  @Test(arguments: [Action.crash(2), .vanish(2)], [Duration.seconds(2), .seconds(20)])
-  func `a new node at the lost address of a cluster without an identity replaces no value`(
-    loss: Action, writesAfter: Duration
-  ) throws {
+  @Test(arguments: [Action.crash(2), .vanish(2)])
+  func `a written node at the lost address of a cluster without an identity replaces no value`(loss: Action) throws {
     var cluster = clusterWithoutIdentity()
-
-    cluster.perform([loss, .swapAddresses(2, 3), .start(3)])
-    cluster.run(for: writesAfter)
-    #expect(cluster.values[3] == 42)
+    cluster.perform(.start(3))
+    cluster.run(for: .seconds(2))
     cluster.write(1, on: 3)
+    cluster.run(for: .seconds(1))
+
+    cluster.perform([loss, .crash(3), .swapAddresses(2, 3), .start(3)])
     cluster.run(for: .seconds(20))
 
     try cluster.check()
@@ -166,17 +166,18 @@ import UnumCore
     #expect(cluster.values == [0, 0, 1, 1])
   }
 
-  @Test(arguments: [0, 1, 2], [Duration.zero, .milliseconds(300), .milliseconds(700)])
-  func `an emptied node of a cluster without an identity never shows 42`(host: Int, downtime: Duration) throws {
+  @Test(arguments: [(0, 1), (1, 0), (2, 1)])
+  func `an emptied node of a chain without an identity rejoins although its neighbour is gone`(host: Int, gone: Int)
+    throws
+  {
     var cluster = clusterWithoutIdentity()
 
-    cluster.perform([.vanish(host), .wipe(host)])
-    cluster.run(for: downtime)
-    cluster.perform(.start(host))
-    while cluster.status(of: host).state.waitReason != nil { cluster.run(for: .milliseconds(50)) }
+    cluster.perform([.vanish(gone), .vanish(host)])
+    cluster.run(for: .seconds(10))
+    cluster.perform([.wipe(host), .start(host)])
 
-    #expect(cluster.values[host] == 0)
-    try cluster.check()
+    try cluster.requireConvergence(within: .seconds(30))
+    #expect(cluster.distinctValues == [0])
   }
 
   // MARK: A value that was written alone

@@ -7,7 +7,7 @@
 //
 // An address alone brings no identity. A cluster calls at the address of its lost member for ever, and whoever has that
 // address now may be another cluster's. So a node ignores such calls from another identity, unless it has a `Link`.
-// That also holds if only one of the two has an identity.
+// That also holds if only one of the two has an identity, unless the node may be the caller's emptied first node.
 //
 // The mark. A stamp that was written alone (see `Provenance`) replaces no written stamp, whatever the cluster's name:
 // its holder and the holder of an earlier write refuse each other. A later write has no mark, and ends that. An
@@ -40,6 +40,7 @@ struct IdentityKeeper: Sendable {
   private var awaitsSeedUntil: Instant
   private var nextReportAt: Instant
   private let usesIdentity: Bool
+  private let hasSeeds: Bool
 
   /// Set in the proposal of a node with seeds, so that a node without seeds ranks first.
   private static let seededBit: UInt32 = 1 << 31
@@ -49,12 +50,13 @@ struct IdentityKeeper: Sendable {
   init(_ stored: Provenance, of restored: Stamp, _ context: Context) {
     let settings = context.settings
     usesIdentity = settings.cluster == Settings.defaultCluster && settings.voters == nil
+    hasSeeds = !settings.seeds.isEmpty
     storedIdentity = stored.identity
     let isNew = stored.identity == 0 && restored.generation == 0 && !settings.startsAlone
     linked = Provenance(identity: IdentityKeeper.proposal(context))
     identity = usesIdentity && isNew ? linked.identity : stored.identity
     if stored.isWrittenAlone { markedGeneration = restored.lastGeneration }
-    awaitsSeedUntil = settings.seeds.isEmpty ? context.time : context.time + settings.joinTimeout
+    awaitsSeedUntil = hasSeeds ? context.time + settings.joinTimeout : context.time
     nextReportAt = context.time
   }
 
@@ -129,7 +131,9 @@ struct IdentityKeeper: Sendable {
 
   /// Whether we need a link to admit this provenance.
   private func isForeign(_ other: Provenance, holding ours: Stamp) -> Bool {
-    let isOtherIdentity = usesIdentity && other.identity != identity
+    // An emptied first node knows its cluster only by the identity. Without one, any caller may be that cluster.
+    let mayBeOurs = other.identity == 0 && !hasSeeds && ours.generation == 0
+    let isOtherIdentity = usesIdentity && other.identity != identity && !mayBeOurs
     let mayBeTrial = other.isWrittenAlone && ours.generation == 0
     return (isOtherIdentity || mayBeTrial) && other != linked
   }

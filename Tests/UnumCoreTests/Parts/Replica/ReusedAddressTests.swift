@@ -96,14 +96,17 @@ struct ReusedAddressTests {
 
   // MARK: One side has no identity
 
-  /// Our stamp and identity, and the caller's identity.
-  private static let oneSided: [(Stamp, UInt32, UInt32)] = [
-    (.initial, 50, 0), (.earlierWrite, 50, 0), (.earlierWrite, 0, 60),
+  /// A node's stamp, seeds and identity, and the caller's identity.
+  private static let oneSided: [(Stamp, [String], UInt32, UInt32)] = [
+    (.initial, ["seed"], 50, 0), (.earlierWrite, [], 50, 0), (.earlierWrite, [], 0, 60),
   ]
 
   @Test(arguments: oneSided)
-  func `a caller's datagrams and posts are ignored, but not refused`(stamp: Stamp, ours: UInt32, theirs: UInt32) {
-    var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours))
+  func `a caller's datagrams and posts are ignored, but not refused`(
+    stamp: Stamp, seeds: [String], ours: UInt32, theirs: UInt32
+  ) {
+    var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours)) { $0.seeds = seeds }
+    fixture.advance(by: .seconds(3))
     let caller = Self.caller().withIdentity(theirs)
 
     let effects = fixture.receiveJoin(from: caller) + fixture.receivePing(from: caller)
@@ -114,14 +117,24 @@ struct ReusedAddressTests {
     #expect(fixture.node.stamp == stamp)
   }
 
-  @Test(arguments: oneSided) func `a link joins the two`(stamp: Stamp, ours: UInt32, theirs: UInt32) {
-    var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours))
+  @Test(arguments: oneSided) func `a link joins the two`(stamp: Stamp, seeds: [String], ours: UInt32, theirs: UInt32) {
+    var fixture = NodeFixture(restored: stamp, provenance: Provenance(identity: ours)) { $0.seeds = seeds }
     var caller = Self.caller().withIdentity(theirs)
     caller.referral?.isToSeed = true
 
     fixture.join([caller])
 
     #expect(fixture.node.stamp == .laterWrite)
+  }
+
+  @Test func `an empty first node needs no link with a cluster that has no identity`() {
+    var called = NodeFixture()
+    var notified = NodeFixture()
+
+    called.join([Self.caller().withIdentity(0)])
+    notified.receivePost(from: Self.caller().withIdentity(0))
+
+    #expect([called.node.stamp, notified.node.stamp] == [.laterWrite, .laterWrite])
   }
 
   @Test func `a link with one node that has no identity admits no other`() {
@@ -133,8 +146,8 @@ struct ReusedAddressTests {
     #expect(fixture.receivePost(from: caller).results == [.otherCluster])
   }
 
-  @Test func `a caller of 0.1.0, whose joins have no referral, is ours`() {
-    var fixture = NodeFixture()
+  @Test func `a caller of 0.1.0, whose joins have no referral, is ours`() throws {
+    var fixture = try Self.withSilentSeed()
 
     #expect(Self.answers(Peer(2).holding(.laterWrite), on: &fixture))
   }
@@ -150,8 +163,8 @@ struct ReusedAddressTests {
     #expect(fixture.node.stamp == .earlierWrite)
   }
 
-  @Test func `a caller with neither a value nor an identity needs no link`() {
-    var fixture = NodeFixture()
+  @Test func `a caller with neither a value nor an identity needs no link`() throws {
+    var fixture = try Self.withSilentSeed()
 
     #expect(Self.answers(Self.caller(holding: .initial).withIdentity(0), on: &fixture))
   }
