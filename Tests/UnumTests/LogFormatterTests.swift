@@ -98,7 +98,8 @@ import UnumCore
         LogLine(
           .notice,
           "Staying apart from 10.0.0.2:7946, which may belong to another cluster. If it is of this node's cluster, "
-            + "add 10.0.0.2:7946 to the seeds. Both then keep only the later write", about: [.seeds])
+            + "add 10.0.0.2:7946 to the seeds before you write here. If both have a value already, "
+            + "empty the side whose value may be lost", about: [.seeds])
       ),
       (
         .peerRefused(two),
