@@ -308,6 +308,7 @@ struct WireTests {
       ("a missing accuser", RecordOffset.state, [Wire.accuserFlag], .malformed),
       ("a name that runs into the version", RecordOffset.nameLength, [3], .malformed),
       ("a name longer than the record", RecordOffset.nameLength, [65], .malformed),
+      ("a name of a legal length that ends after the datagram", RecordOffset.nameLength, [64], .malformed),
       ("invalid UTF-8", RecordOffset.name, [0xC3], .malformed),
     ]
     for (flaw, offset, bytes, reason) in cases {

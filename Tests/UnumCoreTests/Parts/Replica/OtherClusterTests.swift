@@ -66,6 +66,14 @@ struct OtherClusterTests {
     #expect(fixture.node.health.incompatiblePeer == Self.refusingSeed)
   }
 
+  @Test func `a refused seed is reported by the address that we called`() throws {
+    var (fixture, join) = try NodeFixture.joining(restored: Self.ownStamp, provenance: Self.own)
+
+    let effects = fixture.receiveAck(for: join, from: Self.stranger, source: join.to)
+
+    #expect(effects.refusedPeers == [join.to])
+  }
+
   @Test(arguments: [Stamp.earlierWrite, .laterWrite]) func `a post from another cluster is refused`(stamp: Stamp) {
     var fixture = Self.written()
 

@@ -137,6 +137,13 @@ struct ReusedAddressTests {
     #expect([called.node.stamp, notified.node.stamp] == [.laterWrite, .laterWrite])
   }
 
+  @Test func `a node with a given name needs no link for an identity`() {
+    var fixture = NodeFixture(restored: .earlierWrite) { $0.cluster = "shop" }
+
+    #expect(Self.answers(Self.caller(), on: &fixture))
+    #expect(fixture.receivePost(from: Self.caller()).results == [.done(.laterWrite)])
+  }
+
   @Test func `a link with one node that has no identity admits no other`() {
     var fixture = NodeFixture(restored: .earlierWrite, provenance: Provenance(identity: 50))
     fixture.join([Peer(3).holding(.earlierWrite)])
@@ -217,6 +224,16 @@ struct ReusedAddressTests {
     caller.referral?.isToSeed = true
 
     #expect(Self.answers(caller, on: &fixture))
+  }
+
+  @Test func `the proposal of a waiting node that has us as a seed links no caller`() {
+    var fixture = NodeFixture(provenance: Provenance(identity: 50))
+    var newcomer = Peer(3).withIdentity(60).nonAuthoritative
+    newcomer.referral = Message.Referral(isToSeed: true, knownNode: 0)
+    #expect(Self.answers(newcomer, on: &fixture))
+
+    #expect(!Self.answers(Self.caller(), on: &fixture))
+    #expect(fixture.receivePost(from: Self.caller()).results == [.otherCluster])
   }
 
   @Test func `a caller that we have lost too is ours`() throws {

@@ -89,6 +89,15 @@ struct WrittenAloneTests {
     #expect(fixture.receiveJoin(from: other).refuse(other))
   }
 
+  @Test func `the holder of a marked timed write refuses an earlier write while the timer runs`() {
+    var fixture = Self.ready(holding: Self.timed, Self.mark)
+    let other = Peer(2).holding(.earlierWrite)
+
+    #expect(fixture.node.stamp == Self.timed)
+    #expect(fixture.receiveJoin(from: other).refuse(other))
+    #expect(fixture.receivePost(from: other).results == [.otherCluster])
+  }
+
   @Test func `the two halves of one marked timed write admit each other`() throws {
     let end = try #require(Self.timed.end)
     var running = Self.ready(holding: Self.timed, Self.mark)
