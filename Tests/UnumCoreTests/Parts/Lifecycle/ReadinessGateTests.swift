@@ -82,6 +82,21 @@ struct ReadinessGateTests {
     Self.expectAck(&joined, isAuthoritative: true)
   }
 
+  @Test func `a node that is told the value by a peer that it has not listed yet does not call itself the first`()
+    throws
+  {
+    var fixture = Self.fixture(seeds: 0)
+    let caller = Peer(1).holding(.laterWrite)
+    let ping = try #require(
+      fixture.receive(.join, from: caller, nonce: 1, padded: Wire.introductionSize).sent(.ping).first)
+
+    let effects = fixture.receive(.ack, from: caller, nonce: ping.message.nonce)
+
+    #expect(fixture.member(caller) == nil)
+    #expect(fixture.node.stamp == .laterWrite)
+    #expect(effects.reports.contains(.ready(.synchronised)))
+  }
+
   /// Two newcomers must not make each other ready with the initial value while a node that knows the real one is slow.
   @Test func `a node with seeds is authoritative for its value after 3 s, even if it has met all of them`() {
     var fixture = Self.lookedUp()
