@@ -358,7 +358,7 @@ import UnumCore
     }
 
     // Each summary counts the drops since the previous one, by reason.
-    let prefix = "notice Dropped in the last 0.2 s"
+    let prefix = "notice Messages dropped in the last 0.2 s"
     func loggedCount() -> Int {
       let summaries = log.all.filter { $0.hasPrefix(prefix) }
       // Each match is a count and a reason, such as "2 oversized".

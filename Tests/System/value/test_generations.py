@@ -207,5 +207,5 @@ def test_a_members_stamp_may_be_50_years_ahead(start, tmp_path, years, is_accept
     if is_accepted:
         until(lambda: node.try_stamp() == ahead.stamp())
     else:
-        until(lambda: re.search(r"Dropped in the last .* stamp", node.log()))
+        until(lambda: re.search(r"Messages dropped in the last .* stamp", node.log()))
         assert node.try_stamp() != ahead.stamp()
