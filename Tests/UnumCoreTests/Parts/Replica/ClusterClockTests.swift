@@ -279,6 +279,19 @@ struct ClusterClockTests {
     }
   }
 
+  @Test func `nor does a host that is back while its earlier addresses are only suspect`() throws {
+    var fixture = NodeFixture.quiet()
+    try fixture.meet(1...1, ahead: .zero)
+
+    for number in 10...14 {
+      try fixture.meet(number...number, ahead: minute)
+      #expect(fixture.clusterOffset == .zero, "at the address of p\(number)")
+
+      fixture.receive(from: Peer(1), rumours: [Peer(number).record(.suspect)])
+      #expect(fixture.member(Peer(number))?.status == .suspect)
+    }
+  }
+
   @Test func `only a member without a comparison evicts those of the dead`() {
     var fixture = NodeFixture.withClocks([minute, minute, minute, .zero])
     fixture.responding.removeFirst(3)
