@@ -292,6 +292,17 @@ struct ClusterClockTests {
     }
   }
 
+  @Test func `a newcomer evicts only the suspect that acked last`() throws {
+    var fixture = NodeFixture.quiet()
+    try fixture.meet(1...3, ahead: minute)
+    try fixture.meet(4...4, ahead: .zero)
+    fixture.receive(from: Peer(1), rumours: Peer.numbered(2...4).map { $0.record(.suspect) })
+
+    try fixture.meet(5...5, ahead: .zero)
+
+    #expect(fixture.clusterOffset == minute)
+  }
+
   @Test func `only a member without a comparison evicts those of the dead`() {
     var fixture = NodeFixture.withClocks([minute, minute, minute, .zero])
     fixture.responding.removeFirst(3)
