@@ -54,14 +54,6 @@ def restart(node):
     node.start()
 
 
-def await_two_save_cycles(start, node, data, *options):
-    """A node saves its history and its member list in the same cycle. So each saved new member marks one cycle."""
-    members_file = data / "members"
-    for _ in range(2):
-        member = start("--join", node.address, *options)
-        until(lambda: members_file.exists() and member.address in members_file.read_text())
-
-
 @pytest.mark.parametrize("ending", ["stop", "crash"])
 def test_all_fields_of_the_history_survive_a_restart(start, data, ending):
     node = start("--data", data).await_writable()
@@ -230,8 +222,10 @@ def test_an_idle_node_does_not_rewrite_the_file(start, data):
     node.stop()
     modification_time = (data / "history").stat().st_mtime_ns
 
+    # A node considers a save when it starts, and when it stops. A new member is no reason for one.
     node.start()
-    await_two_save_cycles(start, node, data)
+    member = start("--join", node.address)
+    until(lambda: node.is_ready() and member.name in node.statuses())
     stop(node)
 
     assert (data / "history").stat().st_mtime_ns == modification_time
@@ -245,10 +239,12 @@ def test_the_renewals_of_a_lock_are_saved_only_at_shutdown(start, data):
     until(lambda: len(saved_entries(data)) == entry_count)
     before = saved_entries(data)
 
-    await_two_save_cycles(start, node, data, "--voters", "n1")
+    # A node considers a save every 5 s. Renewals are 2 s apart, so it does that between the first and the fourth.
+    renewal_count = repetition_count(before[-1]) + 4
+    until(lambda: repetition_count(entries(node)[-1]) >= renewal_count)
     assert saved_entries(data) == before
 
     stop(node)
     after = saved_entries(data)
     assert len(after) == entry_count
-    assert repetition_count(after[-1]) > repetition_count(before[-1])
+    assert repetition_count(after[-1]) >= renewal_count
