@@ -88,11 +88,14 @@ def sound_address(module_loopback):
 @pytest.fixture(scope="module")
 def bad_addresses(module_loopback):
     start = module_loopback.start
+    unready = start("--cluster", "shop", "--size", "3", name=UNREADY_NAME, tokens=TOKENS)
+    # At first it says only that it is starting, and holds back reads.
+    until(lambda: re.search(CAUSES["unready node"], unready.value(f"Authorization: Bearer {TOKEN}")))
     addresses = {
         "closed port": CLOSED_ADDRESS,
         "other cluster": start("--cluster", "staging").url,
         "other tokens": start("--cluster", "shop", tokens=OTHER_TOKENS).url,
-        "unready node": start("--cluster", "shop", "--size", "3", name=UNREADY_NAME, tokens=TOKENS).url,
+        "unready node": unready.url,
     }
     with contextlib.ExitStack() as servers:
         for status in (200, 403, 404, 502):
