@@ -55,6 +55,8 @@ def test_a_local_cluster_serves_other_hosts_if_its_address_says_so(network, http
     client = network.host("10.0.0.2/24")
     local = network.host("10.0.0.1/24").start("local", "--nodes", 2, "--http", http, wait=False)
     until(lambda: "Ctrl-C" in local.log())
+    # The welcome comes before the nodes have met, and until then they refuse writes.
+    until(lambda: unum("health 10.0.0.1:8080", wrapper=client.nsenter).returncode == ExitStatus.SUCCESS)
 
     client.run(f"{PROGRAM} set 5 --wait all 10.0.0.1:8080")
 

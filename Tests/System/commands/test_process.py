@@ -103,6 +103,8 @@ def test_a_local_cluster_shares_a_value_and_stops_cleanly(spawn):
     until(lambda: "Ctrl-C" in local.output())
     urls = re.findall(r"(http:\S+)  gossip", local.output())
     assert len(urls) == 3
+    # The welcome comes before the nodes have met, and until then they refuse writes.
+    until(lambda: unum(f"health {urls[0]}").returncode == ExitStatus.SUCCESS)
 
     write = unum(f"set 7 {urls[0]}")
     assert write.returncode == 0

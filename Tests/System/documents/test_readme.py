@@ -30,6 +30,8 @@ def test_a_local_cluster_in_a_container_answers_at_the_addresses_that_it_prints(
     try:
         until(lambda: LOCAL.matches(try_run("docker", "logs", container).stdout))
         write, read = re.findall("curl http.*", LOCAL.expected_output)
+        # The welcome comes before the nodes have met, and until then they have no value and refuse writes.
+        first_value(8080)
 
         assert run(write) == "5"
         until(lambda: run(read) == "5")

@@ -242,6 +242,8 @@ def test_a_local_cluster_with_voters_creates_and_removes_its_data_directories(ne
     host = network.host("10.0.0.1/24")
     local_cluster = host.start("local", "--voters", 3, TMPDIR=temporary_directory)
     until(lambda: "Ctrl-C" in local_cluster.log())
+    # The welcome comes before the nodes have met, and until then they refuse writes.
+    until(lambda: unum("status", wrapper=host.nsenter).returncode == ExitStatus.SUCCESS)
 
     assert host.run(f"{PROGRAM} add 1") == "43"
     assert host.run(f"{PROGRAM} add 1 127.0.0.1:8084") == "44"  # The fifth node, a follower.
