@@ -182,6 +182,7 @@ def test_a_node_moves_to_the_new_address_of_its_interface_and_keeps_its_value(ne
 
     until(lambda: seed.alive_addresses() == node.alive_addresses() == {"10.0.0.1:7946", "10.0.0.3:7946"})
     until(lambda: seed.value() == "7" and node.is_ready())
+    until(lambda: "Moving from" in node.log())
     assert node.log().count("Moving from") == 1
 
 
@@ -201,7 +202,7 @@ def test_a_node_moves_into_a_tunnel_that_comes_up_late(network, has_key):
     host.add_interface("10.0.0.2/24", interface="wg0")
 
     until(lambda: "10.0.0.2:7946" in seed.alive_addresses(), timeout=REROUTE_DELAY + DEFAULT_TIMEOUT)
-    assert "because the routes to all seeds use another interface now" in node.log()
+    until(lambda: "because the routes to all seeds use another interface now" in node.log())
 
 
 def test_a_node_that_starts_while_its_first_seed_is_dead_finds_the_network_of_the_second(network, seed):
@@ -211,7 +212,7 @@ def test_a_node_that_starts_while_its_first_seed_is_dead_finds_the_network_of_th
     node = host.start("--join", f"172.17.0.9,{seed.address}")
 
     until(lambda: "10.0.0.2:7946" in seed.alive_addresses())
-    assert f"Moving from {DOCKER_ADDRESS}" in node.log()
+    until(lambda: f"Moving from {DOCKER_ADDRESS}" in node.log())
 
 
 def test_a_node_moves_to_the_network_of_a_seed_that_has_only_refused_its_address(network):
@@ -265,7 +266,7 @@ def test_a_node_corrects_its_address_when_its_seed_resolves_late(network, seed):
     # The seed tells the node within 3 s that it is unreachable, and the move takes 2 s. Without that help the node
     # would need 15 s, which this timeout rules out.
     until(lambda: "10.0.0.2:7946" in seed.alive_addresses() and node.is_ready(), timeout=10)
-    assert "because members cannot reach the old address" in node.log()
+    until(lambda: "because members cannot reach the old address" in node.log())
 
 
 def test_a_detected_loopback_address_is_replaced_but_an_explicit_address_is_kept(network):

@@ -220,7 +220,7 @@ def test_a_machine_that_resumes_with_its_clocks_stopped_reports_its_write_as_ove
     assert wait.response().json["reason"] == "overwritten"
     await_stamp(nodes, earlier)
     until(lambda: resumed.metrics()["unum_overwritten_writes_total"] == 1)
-    assert "Overwritten write: 1 of generation " in resumed.log()
+    until(lambda: "Overwritten write: 1 of generation " in resumed.log())
     entries = resumed.ask("GET /history?format=json").json["entries"]
     assert [entry.get("outcome") for entry in entries if entry["origin"] == "client"] == ["overwritten"]
 
