@@ -1,6 +1,7 @@
 """A node: a process of `unum serve` on a host, and a client of that process. A host's `start` creates one."""
 
 import re
+import shutil
 import signal
 import socket
 from collections.abc import Iterable, Sequence
@@ -12,6 +13,11 @@ from unum_harness.commands import Argument, write_secret
 from unum_harness.processes import Process, Sandbox, Variables
 from unum_harness.project import PROGRAM
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
+
+
+def copy_data_directory(source: Path, destination: Path) -> None:
+    """Copies a running node's directory, without the temporary files that the node may rename meanwhile."""
+    shutil.copytree(source, destination, ignore=shutil.ignore_patterns("*.new"))
 
 
 class NodeHost(Protocol):

@@ -17,6 +17,7 @@ import yaml
 
 from unum_harness import alarms
 from unum_harness.commands import ExitStatus, require_tool, run, write_secret
+from unum_harness.node import copy_data_directory
 from unum_harness.project import PROGRAM, ROOT
 from unum_harness.tools import clock
 from unum_harness.tools.strace import attached, strace
@@ -523,7 +524,8 @@ def test_voters_and_watches_fire_alerts_for_failures_but_not_for_a_rolling_resta
     watches[follower].process.kill()
     third.kill()
     second_disk = second.variables["DATA_DIR"]
-    backup = shutil.copytree(second_disk, tmp_path / "backup")
+    backup = tmp_path / "backup"
+    copy_data_directory(second_disk, backup)
     until(lambda: first.write(2))
     until(lambda: follower.value() == "2")
     first.kill()

@@ -17,6 +17,7 @@ import pytest
 from unum_harness import alarms
 from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.commands import ExitStatus, unum
+from unum_harness.node import copy_data_directory
 from unum_harness.tools.strace import FOREVER, slow_syncs, syncs_take
 from unum_harness.waiting import repeating, until
 
@@ -59,7 +60,7 @@ def test_after_a_disk_is_restored_writes_are_refused_until_a_voter_with_the_newe
     # Back up b's disk, and then write while c is down.
     backup = tmp_path / "backup"
     cluster["c"].kill()
-    shutil.copytree(data_directory(cluster["b"]), backup)
+    copy_data_directory(data_directory(cluster["b"]), backup)
     for _ in range(5):
         newest = retry_until_ok(cluster["a"].add)
     until(lambda: cluster["d"].stamp() == newest)
@@ -224,7 +225,7 @@ def test_a_voter_on_a_copy_of_another_voters_disk_is_told_to_empty_it(cluster, t
     issued = retry_until_ok(cluster["a"].add)
     until(lambda: second_c.stamp() == issued and "Alarm no_seat" in second_c.log())
     copy = tmp_path / "copy"
-    shutil.copytree(data_directory(second_c), copy, ignore=shutil.ignore_patterns("*.new"))
+    copy_data_directory(data_directory(second_c), copy)
 
     # Let that disk take the seat.
     cluster["c"].kill()
