@@ -303,6 +303,22 @@ struct ClusterClockTests {
     #expect(fixture.clusterOffset == minute)
   }
 
+  /// With two votes of four, the slow host sets the cluster's clock. Under another name, it may really be two hosts.
+  @Test(arguments: [(name: "p2", offset: 0), (name: "p3", offset: -60)])
+  func `a host that was back before it was suspected has one vote once it is replaced`(name: String, offset: Int) {
+    var fixture = NodeFixture.withClocks([.zero, .seconds(-60)])
+    var nextLife = Peer(3).withClock(.seconds(-60))
+    nextLife.name = name
+    nextLife.incarnation = fixture.now.wall
+
+    fixture.silence(Peer(2))
+    fixture.join([nextLife])
+    fixture.advance(by: .seconds(30))
+
+    #expect(fixture.member(Peer(2))?.status == (name == "p2" ? .replaced : .dead))
+    #expect(fixture.clusterOffset == .seconds(offset))
+  }
+
   @Test func `only a member without a comparison evicts those of the dead`() {
     var fixture = NodeFixture.withClocks([minute, minute, minute, .zero])
     fixture.responding.removeFirst(3)
