@@ -99,7 +99,7 @@ import UnumCore
           .notice,
           "Staying apart from 10.0.0.2:7946, which may belong to another cluster. If it is of this node's cluster, "
             + "add 10.0.0.2:7946 to the seeds before you write here. If both have a value already, "
-            + "empty the side whose value may be lost", about: [.seeds])
+            + "add this node to the seeds of 10.0.0.2:7946 instead, and the later write wins", about: [.seeds])
       ),
       (
         .peerRefused(two),

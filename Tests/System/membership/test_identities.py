@@ -91,6 +91,26 @@ def test_an_empty_node_at_a_dead_members_address_neither_reads_nor_replaces_its_
     assert ours.alive_addresses() == {ours.advertised_address()}
 
 
+def test_a_replacement_that_was_written_before_it_was_found_joins_as_its_log_advises(hosts):
+    ours = hosts[0].start_with_defaults(ALONE="yes")
+    ours.write(0)
+    member = join(hosts[1], ours)
+    member.kill()
+    until(lambda: ours.statuses()[member.name] == "dead")
+
+    hosts[1].drop(f"ip saddr {ours.address}")
+    replacement = hosts[1].start_with_defaults(name="replacement", HOME=hosts[2].home)
+    written = until(lambda: replacement.write(1))
+    hosts[1].clear_firewall()
+    until(lambda: f"add this node to the seeds of {ours.address}:7946" in replacement.log())
+    assert ours.value() == "0"
+
+    restart_with_seeds(ours, replacement.address)
+
+    until(lambda: is_formed([ours, replacement]) and ours.stamp() == written)
+    assert replacement.stamp() == written
+
+
 def test_an_emptied_node_rejoins_a_cluster_that_misses_its_seed_too(hosts):
     first = hosts[0].start_with_defaults()
     first.write(1)
