@@ -319,6 +319,30 @@ struct ClusterClockTests {
     #expect(fixture.clusterOffset == .seconds(offset))
   }
 
+  @Test func `a newcomer evicts a suspect even if it evicts a dead member too`() throws {
+    var fixture = NodeFixture.quiet()
+    try fixture.meet(1...2, ahead: .zero)
+    try fixture.meet(10...10, ahead: .seconds(-60))
+    fixture.receive(from: Peer(1), rumours: [Peer(2).record(.suspect)])
+    fixture.advance(until: Peer(2), is: .dead, within: .seconds(60))
+    fixture.receive(from: Peer(1), rumours: [Peer(10).record(.suspect)])
+
+    try fixture.meet(11...11, ahead: .seconds(-60))
+
+    #expect(fixture.clusterOffset == .zero)
+  }
+
+  @Test func `a newcomer takes the place of a member that has left, and not that of an active one`() throws {
+    var fixture = NodeFixture.quiet()
+    try fixture.meet(1...3, ahead: minute)
+    try fixture.meet(4...6, ahead: .zero)
+    for peer in Peer.numbered(4...6) { fixture.receive(from: peer, rumours: [peer.record(.left)]) }
+
+    try fixture.meet(7...7, ahead: .zero)
+
+    #expect(fixture.clusterOffset == minute, "the middle of 0, 0, 60, 60 and 60")
+  }
+
   @Test func `only a member without a comparison evicts those of the dead`() {
     var fixture = NodeFixture.withClocks([minute, minute, minute, .zero])
     fixture.responding.removeFirst(3)
