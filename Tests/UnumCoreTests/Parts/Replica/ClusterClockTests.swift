@@ -305,7 +305,7 @@ struct ClusterClockTests {
 
   /// With two votes of four, the slow host sets the cluster's clock. Under another name, it may really be two hosts.
   @Test(arguments: [(name: "p2", offset: 0), (name: "p3", offset: -60)])
-  func `a host that was back before it was suspected has one vote once it is replaced`(name: String, offset: Int) {
+  func `a host that was back unsuspected has one vote once its old address is dead`(name: String, offset: Int) {
     var fixture = NodeFixture.withClocks([.zero, .seconds(-60)])
     var nextLife = Peer(3).withClock(.seconds(-60))
     nextLife.name = name
@@ -317,6 +317,22 @@ struct ClusterClockTests {
 
     #expect(fixture.member(Peer(2))?.status == (name == "p2" ? .replaced : .dead))
     #expect(fixture.clusterOffset == .seconds(offset))
+  }
+
+  @Test func `members that shared a name and ran side by side keep their votes when one comes back`() {
+    var namesakes = Peer.numbered(1...3).map { $0.withClock(minute) }
+    for index in namesakes.indices { namesakes[index].name = "web" }
+    var fixture = NodeFixture()
+    fixture.join(namesakes)
+    fixture.advance(by: .seconds(10))
+    fixture.responding = []
+    fixture.advance(by: .seconds(60))
+
+    fixture.responding = [namesakes[0].inNextIncarnation]
+    fixture.advance(by: .seconds(60))
+
+    #expect(fixture.member(Peer(1))?.status == .alive)
+    #expect(fixture.clusterOffset == minute)
   }
 
   @Test func `a newcomer evicts a suspect even if it evicts a dead member too`() throws {
