@@ -94,12 +94,19 @@ import UnumCore
         LogLine(.info, "Member: n2 10.0.0.2:7946 is gone, and no longer listed")
       ),
       (
-        .peerIgnored(two),
+        .peerIgnored(two, isWritten: false),
         LogLine(
           .notice,
           "Staying apart from 10.0.0.2:7946, which may belong to another cluster. If it is of this node's cluster, "
-            + "add 10.0.0.2:7946 to the seeds before you write here. If both have a value already, "
-            + "add this node to the seeds of 10.0.0.2:7946 instead, and the later write wins", about: [.seeds])
+            + "add 10.0.0.2:7946 to the seeds before you write here", about: [.seeds])
+      ),
+      (
+        .peerIgnored(two, isWritten: true),
+        LogLine(
+          .notice,
+          "Staying apart from 10.0.0.2:7946, which may belong to another cluster. If it is of this node's cluster, "
+            + "add this node to the seeds of 10.0.0.2:7946. The later write then replaces the other side's value",
+          about: [.seeds])
       ),
       (
         .peerRefused(two),
@@ -141,7 +148,7 @@ import UnumCore
     (.writeUnknown(.initial, by: .initial), "writes_unknown"),
     (.notifyIgnored(.initial), "notify_ignored"),
     (.peerRefused(two), "other_cluster"),
-    (.peerIgnored(two), "other_cluster"),
+    (.peerIgnored(two, isWritten: false), "other_cluster"),
   ])
   func `each loss and refusal has the event that alerts look for`(report: Report, event: String) {
     #expect(formatter.lines(for: report)[0].metadata["event"]?.description == event)

@@ -186,7 +186,7 @@ struct Transcript {
     case .stalled(let duration): "was stopped for \(duration.microseconds / 1000) ms"
     case .seedUnresolved(let seed, let failure): "seed \(seed) does not resolve: \(failure)"
     case .peerRefused(let address): "stays apart from \(name(address))"
-    case .peerIgnored(let address): "ignores \(name(address))"
+    case .peerIgnored(let address, _): "ignores \(name(address))"
     case .note(.sizeTooSmall(let size)): "has more than \(size) members"
     case .consensus(.seated): "has its seat"
     case .consensus(.proposing(let ballot)): "is the proposer of ballot \(ballot)"

@@ -93,7 +93,9 @@ struct IdentityKeeper: Sendable {
     guard IdentityKeeper.speaksForCluster(message), isForeign(message.provenance, holding: ours) else { return .admit }
     switch link() {
     case .unrelated:
-      if message.body == .join, !awaitsSeed { report(.peerIgnored(peer), context, into: &outbox) }
+      if message.body == .join, !awaitsSeed {
+        report(.peerIgnored(peer, isWritten: ours.generation > 0), context, into: &outbox)
+      }
       return .ignore
     // Many clusters have no identity, so this link must admit no other sender. Waiting for our seed would gain nothing,
     // because the link would admit this one afterwards too.

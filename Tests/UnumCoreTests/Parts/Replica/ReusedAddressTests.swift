@@ -39,8 +39,8 @@ struct ReusedAddressTests {
     let effects = fixture.receiveJoin(from: caller)
 
     #expect(effects.rawDatagrams(to: caller.address) == [])
-    #expect(effects.reports.contains(.peerIgnored(caller.address)))
-    #expect(!fixture.receiveJoin(from: caller).reports.contains(.peerIgnored(caller.address)))
+    #expect(effects.reports.contains(.peerIgnored(caller.address, isWritten: false)))
+    #expect(!fixture.receiveJoin(from: caller).reports.contains(.peerIgnored(caller.address, isWritten: false)))
   }
 
   @Test func `an empty node takes no value from a cluster that still lists its address`() {
@@ -112,7 +112,7 @@ struct ReusedAddressTests {
     let effects = fixture.receiveJoin(from: caller) + fixture.receivePing(from: caller)
 
     #expect(effects.rawDatagrams(to: caller.address) == [])
-    #expect(effects.reports.contains(.peerIgnored(caller.address)))
+    #expect(effects.reports.contains(.peerIgnored(caller.address, isWritten: stamp != .initial)))
     #expect(fixture.receivePost(from: caller).results == [.otherCluster])
     #expect(fixture.node.stamp == stamp)
   }
