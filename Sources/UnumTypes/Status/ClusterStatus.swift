@@ -62,7 +62,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   /// `members`.
   package init(
     cluster: String, size: Int?, stamp: Stamp?, timeLeft: Duration?, members: [Member], own localAlarms: [Alarm],
-    voters: [VoterStatus], proposer: String?, missingNames: [String] = []
+    voters: [VoterStatus], proposer: String?, missingNames: [String] = [], counted: Int = 0
   ) {
     self.members = members.map { listed in
       var member = listed
@@ -80,7 +80,7 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
     self.cluster = cluster
     self.size = size
     self.stamp = stamp
-    self.count = stamp == nil ? nil : ValueCount(of: members, size: size, missingNames: missingNames)
+    self.count = stamp == nil ? nil : ValueCount(of: members, size: size, missingNames: missingNames, counted: counted)
     self.voters = voters
     self.proposer = proposer
     self.alarms = alarms
@@ -119,7 +119,8 @@ public struct ClusterStatus: Codable, Equatable, Sendable {
   package var missingNodes: MissingNodes {
     let left = members.filter { $0.status == .left }.map(\.name)
     return MissingNodes(
-      names: count?.gone ?? [], size: size, activeCount: activeCount, left: left, dead: count?.dead ?? [])
+      names: count?.gone ?? [], size: size, activeCount: activeCount, left: left, dead: count?.dead ?? [],
+      counted: count?.all ?? 0)
   }
 
   /// Who is missing, and which active members are not known to hold the value.

@@ -21,14 +21,17 @@ package struct MissingNodes: Equatable, Sendable {
   /// - Parameters:
   ///   - left: the names of the members that are listed as having left.
   ///   - dead: the names of the dead members. A name that is in both lists does not count as stopped.
-  package init(names: [String], size: Int?, activeCount: Int, left: [String] = [], dead: [String] = []) {
+  ///   - counted: without a size, the most nodes that a member counts.
+  package init(
+    names: [String], size: Int?, activeCount: Int, left: [String] = [], dead: [String] = [], counted: Int = 0
+  ) {
     var seen: Set<String> = []
     self.names = names.filter { seen.insert($0).inserted }
     stopped = self.names.filter(Set(left).subtracting(dead).contains)
     if let size {
       count = max(size - activeCount, 0)
     } else {
-      count = seen.count
+      count = max(seen.count, counted - activeCount)
     }
   }
 

@@ -127,6 +127,9 @@ extension ClusterStatus {
   fileprivate func causeOfMissingNodes(list: ([String]) -> String) -> String {
     let missing = missingNodes
     let total = activeCount + missing.count
+    if missing.names.isEmpty, size == nil {
+      return "\(missing.count) of the \(total) nodes \(Self.areDown(missing.count))"
+    }
     if missing.names.isEmpty { return "\(list([reporterName])) expects \(total) nodes, but knows only \(activeCount)" }
     if missing.mayIncludeRetired {
       let predicate = missing.areAllStopped ? Self.wereStopped(missing.count) : Self.areDown(missing.count)
@@ -153,6 +156,9 @@ extension ClusterStatus {
 
   fileprivate func remedyForMissingNodes(sizeSetting: String) -> String {
     let missing = missingNodes
+    if size == nil, missing.names.count < missing.count {
+      return "For the names, run unum status on a node that has been a member for longer"
+    }
     if missing.names.isEmpty { return MissingNodes.startOrCorrect(sizeSetting) }
     if missing.mayIncludeRetired { return MissingNodes.startUnlessRetired }
     if missing.areAllStopped { return missing.startOrRetire }

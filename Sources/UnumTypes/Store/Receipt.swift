@@ -5,7 +5,8 @@
   /// More than half of the cluster's stated size, or of the number of active members if that is greater. The size must
   /// be stated.
   case majority
-  /// As many members as the cluster's stated size. If more are active, or no size is stated, all active members.
+  /// As many members as the cluster's stated size. If more are active, all active members. Without a size, the active
+  /// members and the dead ones that were not replaced.
   case all
   /// This many members. For 1 or less, the node itself is enough.
   case count(Int)
@@ -48,7 +49,7 @@ public struct Receipt: Equatable, Sendable {
   public var behind: [String]
   /// How long the node waited for the copies.
   public var waited: Duration
-  /// The cluster's size, or the number of active members if that is greater or no size is stated.
+  /// How many members ``CopyGoal/all`` stands for.
   public var members: Int
   /// Whether an earlier write has replaced this one; nil if the node cannot tell.
   package var isSuperseded: Bool?

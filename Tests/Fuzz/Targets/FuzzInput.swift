@@ -153,6 +153,10 @@ struct FuzzInput {
       message.referral = Message.Referral(isToSeed: message.digest & 32 != 0, knownNode: UInt32(message.digest >> 32))
     }
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
+    if message.body == .ack, message.digest & 16 != 0 {
+      // Nothing may follow withheld alarms.
+      message.nodeCount = message.alarms == nil ? nil : Int(message.digest >> 48)
+    }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)
     for _ in 0..<below(24) {

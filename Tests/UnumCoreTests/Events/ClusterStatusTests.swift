@@ -22,12 +22,12 @@ struct ClusterStatusTests {
   /// The status as n0 sees it.
   private func status(
     _ others: Member..., size: Int? = nil, stamp: Stamp? = .initial, ownAlarms: [Alarm] = [],
-    voter: VoterState = .voting, absent: [String] = [],
+    voter: VoterState = .voting, absent: [String] = [], counted: Int = 0,
     isReady: Bool = true
   ) -> ClusterStatus {
     var status = ClusterStatus(
       cluster: "unum", size: size, stamp: stamp, timeLeft: .seconds(2), members: [Self.own] + others, own: ownAlarms,
-      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil, missingNames: absent)
+      voters: [VoterStatus(name: "n0", state: voter)], proposer: nil, missingNames: absent, counted: counted)
     if !isReady { status.add(.reporterNotReady(reporter: "n0", cause: "starting"), list: { $0.joined() }) }
     status.judge(sizeSetting: "--size", list: { names in names.joined(separator: ", ") })
     return status
@@ -91,6 +91,17 @@ struct ClusterStatusTests {
     let status = status(member(1, .left), member(2, .dead), size: size, absent: ["n1"])
 
     #expect(status.sentences == ["\(cause). Start them, or check the network"])
+  }
+
+  @Test func `without a size, the nodes that only other members count are missing too`() {
+    let remedy = "For the names, run unum status on a node that has been a member for longer"
+    let unnamed = status(member(1, .alive, .current), counted: 3)
+    let partlyNamed = status(member(1, .dead), counted: 3)
+
+    #expect(unnamed.count?.all == 3)
+    #expect(unnamed.sentences == ["1 of the 3 nodes is down or unreachable. \(remedy)"])
+    #expect(partlyNamed.sentences == ["n1, and another 1 of the 3 nodes are down or unreachable. \(remedy)"])
+    #expect(status(member(1, .alive, .current), size: 2, counted: 3).isHealthy)
   }
 
   @Test func `a node that knows no missing member doubts its size`() {

@@ -30,6 +30,7 @@ struct Peer: Equatable {
   var referral: Message.Referral?
   var isLossy = false
   var alarms: AlarmSet? = []
+  var nodeCount: Int? = 0
   /// Authenticates its datagrams to the node under test.
   var cookie: UInt64
 
@@ -57,7 +58,7 @@ struct Peer: Equatable {
     message.age = age
     message.provenance = provenance
     message.timeLeft = timeLeft
-    if body == .ack { message.alarms = alarms }
+    if body == .ack { (message.alarms, message.nodeCount) = (alarms, nodeCount) }
     if body == .join { message.referral = referral }
     return message
   }

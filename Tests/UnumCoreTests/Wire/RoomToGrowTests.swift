@@ -76,7 +76,7 @@ struct RoomToGrowTests {
   @Test(arguments: [
     (offset: Offset.headerFlags, unusedBits: [2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
-    (offset: Offset.moreFlags, unusedBits: [5]),
+    (offset: Offset.moreFlags, unusedBits: []),
     (offset: Offset.bodySize, unusedBits: [5]),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
@@ -130,6 +130,22 @@ struct RoomToGrowTests {
 
     #expect(Array(bytes.dropLast(Wire.checksumSize).suffix(5)) == node.bigEndianBytes + [0])
     #expect(try Wire.decode(bytes, cluster: Self.cluster) == join)
+  }
+
+  @Test(arguments: [(0x0102, [0, 0, 0, 1, 1, 2, 0]), (nil, [0, 0, 0, 1, 0])] as [(Int?, [UInt8])])
+  func `an ack's count follows the fields that 0.1.0 reads, unless it is withheld`(count: Int?, tail: [UInt8]) throws {
+    var plain = Peer(1).message(.ack)
+    plain.alarms = AlarmSet(rawValue: 1)
+    var ack = plain
+    ack.nodeCount = count
+
+    let bytes = Wire.encode(ack, cluster: Self.cluster)
+
+    #expect(bytes[Offset.moreFlags] == 0b100000)
+    #expect(bytes.count == Wire.size(of: ack))
+    #expect(Array(bytes.dropLast(Wire.checksumSize).suffix(tail.count)) == tail)
+    #expect(try Wire.decode(bytes, cluster: Self.cluster) == ack)
+    #expect(Self.decode(ack) { $0[Offset.headerFlags] = 0 } == .success(plain))
   }
 
   @Test func `only a join must have the referral that its flag announces`() {

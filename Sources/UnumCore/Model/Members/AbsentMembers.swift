@@ -3,25 +3,34 @@
 // The member list is not enough, because a restart empties it and tombstones expire. The address book is no help: it
 // keeps retired machines for ever, and drops the members that were stopped. So we track the members that have been
 // active since the cluster last had its stated size. Once the cluster is complete without a machine, that machine
-// counts as retired.
+// counts as retired. Without a size, the dead members are missing, and those that a restart has hidden from the list
+// (see `FormerMembers`).
 
-/// The members that were lost since the cluster last had its size. It serves only reports, and is empty without a size.
+/// The members that a cluster lacks.
 struct AbsentMembers: Sendable {
-  /// The latest loss comes first.
+  /// With a size, the members that were lost since the cluster last had it. The latest loss comes first.
   private var lost: [NamedMember]
   /// Whether the cluster had its size after the last change. If so, `lost` is not used, and the next loss resets it.
   private var isComplete = false
+  /// Empty with a size.
+  private var former: FormerMembers
+  private let lifetime: Duration
 
-  /// - Parameter expected: the result of `expected(in:)` in this node's last run.
-  init(expected: [NamedMember], size: Int?) {
-    lost = size == nil ? [] : expected
-    isComplete = size == 1
+  /// - Parameters:
+  ///   - expected: the result of `expected(in:)` in this node's last run.
+  ///   - lostAt: when the member at this address was lost, if that is known.
+  init(expected: [NamedMember], lostAt: (Address) -> Instant?, at now: Instant, _ settings: Settings) {
+    lost = settings.size == nil ? [] : expected
+    isComplete = settings.size == 1
+    lifetime = settings.tombstoneLifetime
+    former = FormerMembers(settings.size == nil ? expected : [], lostAt: lostAt, at: now, lifetime: lifetime)
   }
 
   // MARK: Changes of the member list
 
   mutating func memberArrived(_ address: Address, in members: Membership, size: Int?) {
-    guard let size, let member = members[address] else { return }
+    guard let member = members[address] else { return }
+    guard let size else { return former.memberArrived(member) }
     lost.removeAll { [lost] absent in Self.takesPlace(member, of: absent, among: lost, in: members) }
     isComplete = members.activeCount >= size
   }
@@ -46,28 +55,38 @@ struct AbsentMembers: Sendable {
       if members.activeCount <= size, Namesakes(in: members).haveReplaced(member) { return }
       lost = []
     }
-    lost.removeAll { $0 == NamedMember(member) }
+    lost.removeAll { $0.name == member.name && $0.address == member.address }
     lost.insert(NamedMember(member), at: 0)
     if lost.count > NamedMember.maximumRemembered { lost.removeLast() }
+  }
+
+  mutating func ackReceived(_ ack: Message, in members: Membership, at now: Instant) {
+    if !former.isEmpty { former.ackReceived(ack, in: members, at: now, lifetime: lifetime) }
   }
 
   // MARK: Queries
 
   /// The members that this node would miss if it started again now.
-  func expected(in members: Membership, except localAddress: Address, size: Int?) -> [NamedMember] {
-    guard size != nil else { return [] }
+  func expected(in members: Membership, except localAddress: Address, size: Int?, at now: Instant) -> [NamedMember] {
     let peers = members.active(except: localAddress).prefix(NamedMember.maximumRemembered)
     let active = peers.compactMap { members[$0] }.map(NamedMember.init)
-    let all = unreplaced(in: members) + active
+    let dead = size == nil ? members.unreplacedDead.map { NamedMember(members[$0]) } : []
+    let all = unreplaced(in: members) + dead + former.missing(at: now) + active
     return Array(all.prefix(NamedMember.maximumRemembered))
   }
 
+  /// How many nodes a cluster without a size lacks. That takes a search of the list only if it has tombstones.
+  func missingCount(in members: Membership, at now: Instant) -> Int {
+    if members.tombstoneCount == 0, former.isEmpty { return 0 }
+    return missing(from: members, size: nil, at: now).count
+  }
+
   /// Who is missing: the absent members, and then the other members that are listed as dead and were not replaced.
-  func missing(from members: Membership, size: Int?) -> MissingNodes {
+  func missing(from members: Membership, size: Int?, at now: Instant) -> MissingNodes {
     let dead = members.unreplacedDead.sorted { members[$0].since > members[$1].since }
     let deadNames = dead.map { members[$0].name }
     let leftNames = (0..<members.count).filter { members[$0].state == .left }.map { members[$0].name }
-    let names = unreplaced(in: members).map(\.name) + deadNames
+    let names = unreplaced(in: members).map(\.name) + deadNames + former.missing(at: now).map(\.name)
     return MissingNodes(names: names, size: size, activeCount: members.activeCount, left: leftNames, dead: deadNames)
   }
 
@@ -98,11 +117,16 @@ package struct NamedMember: Equatable, Sendable {
 
   package var name: String
   package var address: Address
+  /// Nil unless the member was still active when it was remembered.
+  package var incarnation: UInt64?
 
-  package init(name: String, address: Address) {
+  package init(name: String, address: Address, incarnation: UInt64? = nil) {
     self.name = name
     self.address = address
+    self.incarnation = incarnation
   }
 
-  fileprivate init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }
+  fileprivate init(_ member: MemberEntry) {
+    self.init(name: member.name, address: member.address, incarnation: member.isActive ? member.incarnation : nil)
+  }
 }

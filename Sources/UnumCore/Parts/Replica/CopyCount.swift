@@ -15,9 +15,7 @@ struct CopyCount {
     var lifespan: Lifespan
   }
 
-  /// The configured size or the number of active members, whichever is greater. Without a size, the active members and
-  /// the dead ones that were not replaced, because those may be serving another value.
-  private let memberCount: Int
+  let total: NodeTotal
   /// `Int.max`, which no count reaches, if the cluster has neither a size nor voters.
   private let majority: Int
   private let disks: StoredStamps
@@ -37,16 +35,15 @@ struct CopyCount {
   /// The safe stamps that are on a disk.
   private var storedStamps: [Stamp] = []
 
-  /// - Parameters:
-  ///   - oldest: the least stamp for which a client waits.
-  ///   - isCutOff: whether the node knows of others that it does not reach.
+  /// - Parameter oldest: the least stamp for which a client waits.
   init(
-    _ context: Context, _ disks: StoredStamps, needsVotersDisks: Bool, onOwnDisk: Stamp?, oldest: Stamp, isCutOff: Bool
+    _ context: Context, _ disks: StoredStamps, _ total: NodeTotal, needsVotersDisks: Bool, onOwnDisk: Stamp?,
+    oldest: Stamp
   ) {
     self.disks = disks
     configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
-    memberCount = CopyCount.memberCount(isCutOff: isCutOff, context)
+    self.total = total
     majority = context.majority ?? context.settings.voters?.majority ?? .max
     if !needsVotersDisks, let voters = context.settings.voters { votersCountedInMemory = voters.names }
     if let onOwnDisk, !votersCountedInMemory.contains(context.identity.name) {
@@ -67,17 +64,6 @@ struct CopyCount {
     }
     safeStamps.sort(by: >)
     storedStamps.sort(by: >)
-  }
-
-  private static func memberCount(isCutOff: Bool, _ context: Context) -> Int {
-    // A node that leaves is no longer active, but its own copy still counts.
-    let hasLeft = !context.isActive(context.localAddress)
-    let activeCount = context.members.activeCount + (hasLeft ? 1 : 0)
-    if let size = context.settings.size { return max(size, activeCount) }
-    let deadCount = context.members.unreplacedDead.count
-    // A restarted node lists no dead members, but if it is cut off, at least one is missing.
-    if isCutOff, deadCount == 0 { return activeCount + 1 }
-    return activeCount + deadCount
   }
 
   private func findHolders(of oldest: Stamp, _ context: Context) -> [Holder] {
@@ -104,7 +90,10 @@ struct CopyCount {
   }
 
   /// The stamp on a member's disk, or in its memory if that is enough; nil if that is unknown.
-  private func safeStamp(of member: MemberEntry) -> Stamp? { countsInMemory(member) ? member.stamp : disks[member] }
+  private func safeStamp(of member: MemberEntry) -> Stamp? {
+    if total.awaitsCount(of: member) { return nil }
+    return countsInMemory(member) ? member.stamp : disks[member]
+  }
 
   /// Whether this member joined a large cluster during a wait for all members. Such a member must hold the write, but
   /// need not have run at `countedAt`. Showing that would take a new ack from all other members. By then the next
@@ -119,7 +108,7 @@ struct CopyCount {
     case .all:
       // Latecomers that hold the write are not counted as copies, so we do not require them either.
       let latecomers = uncounted.count { $0.stamp >= wait.stamp && isLatecomer($0.lifespan, to: wait) }
-      return max(configuredSize, memberCount - latecomers)
+      return max(configuredSize, total.count - latecomers)
     case .count(let count): return count
     }
   }
@@ -164,7 +153,7 @@ struct CopyCount {
     let onDisk = max(count(atLeast: wait.stamp, in: storedStamps), onVotersDisks)
     let neededCopies = needed(for: wait)
     // A wait for all members leaves the latecomers out of the total too.
-    let members = wait.goal == .all ? neededCopies : memberCount
+    let members = wait.goal == .all ? neededCopies : total.count
     var receipt = Receipt(
       stamp: wait.write, copies: copies, onDisk: min(onDisk, copies), needed: neededCopies,
       members: members, behind: Array(laggingNames.prefix(CopyCount.maximumNames)),
@@ -190,7 +179,7 @@ struct CopyCount {
   private func missingNames(_ wait: CopyWaits.Wait, absent: AbsentMembers, _ context: Context) -> [String] {
     let hasTooFewMembers = context.members.activeCount < needed(for: wait)
     guard hasTooFewMembers || wait.goal == .all else { return [] }
-    return absent.missing(from: context.members, size: context.settings.size).names
+    return absent.missing(from: context.members, size: context.settings.size, at: context.time).names
   }
 
   /// How many members a receipt names. More would make its message too long to read.

@@ -10,6 +10,7 @@ struct StatusPoller: Sendable {
   struct Reply: Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
+    let nodeCount: Int
     let incarnation: UInt64
     /// When we sent the ping. The reply's age counts from then, because the ack may have waited in a socket.
     let sentAt: Instant
@@ -30,11 +31,13 @@ struct StatusPoller: Sendable {
     /// The next entry of this pass.
     var cursor = 0
     var passes = 1
+    /// How many nodes we count. A member that counts more is asked again, because one of us may be a moment behind.
+    var nodeCount = Int.max
 
     func isComplete(_ context: Context) -> Bool { !entries.contains { awaits($0, context) } }
 
     func awaits(_ entry: Entry, _ context: Context) -> Bool {
-      if let reply = entry.reply, reply.stamp.covers(stamp) { return false }
+      if let reply = entry.reply, reply.stamp.covers(stamp), reply.nodeCount <= nodeCount { return false }
       return context.isActive(entry.address)
     }
   }
@@ -72,20 +75,26 @@ struct StatusPoller: Sendable {
     if let cursor = round?.cursor, index < cursor { round?.cursor += 1 }
   }
 
-  /// Takes a member's ack. A member that has yet to verify us may withhold its stamp or its alarms, and is asked again.
+  /// Takes a member's ack. A member that has yet to verify us withholds some facts, and is asked again.
   mutating func ackReceived(_ message: Message, sentAt: Instant) {
     guard let index = round?.entries.index(of: message.sender.address) else { return }
-    guard let alarms = message.alarms, !message.withholdsStamp else { return }
+    guard let alarms = message.alarms, let nodeCount = message.nodeCount, !message.withholdsStamp else { return }
     // Acks may be reordered, so keep the reply to the latest ping.
     if let existing = round?.entries[index].reply, existing.sentAt > sentAt { return }
     round?.entries[index].reply = Reply(
-      stamp: message.stamp, alarms: alarms, incarnation: message.sender.incarnation, sentAt: sentAt)
+      stamp: message.stamp, alarms: alarms, nodeCount: nodeCount, incarnation: message.sender.incarnation,
+      sentAt: sentAt)
   }
 
   /// Begins, continues or finishes a round.
   /// - Parameter takePingToken: takes a token from the rate limit; false if there is none.
-  mutating func advance(_ stamp: Stamp, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox) {
+  mutating func advance(
+    _ stamp: Stamp, absent: AbsentMembers, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox
+  ) {
     var round = self.round.take() ?? makeRound(for: stamp, context)
+    if context.settings.size == nil {
+      round.nodeCount = context.members.activeCount + absent.missingCount(in: context.members, at: context.time)
+    }
     let isPassComplete = round.cursor == round.entries.count
     if isPassComplete, nextPassAt <= context.time {
       round.cursor = 0

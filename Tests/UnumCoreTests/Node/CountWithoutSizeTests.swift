@@ -1,0 +1,244 @@
+// What "all" means without a size, for a node that has restarted or has just joined. The cluster begins with p1 and p2.
+
+import Testing
+
+@testable import UnumCore
+
+struct CountWithoutSizeTests {
+  private var fixture = NodeFixture.settled(peers: 2)
+
+  private var missing: [String] { fixture.status.missing.names }
+
+  /// Restarts the node with what its disk would hold, and lets it meet these peers.
+  private mutating func restart(after downtime: Duration = .zero, meeting peers: [Peer]) {
+    fixture = NodeFixture(
+      wall: fixture.now.wall + UInt64(downtime.microseconds), lastSeen: fixture.node.lastSeen,
+      expected: fixture.node.expectedMembers)
+    fixture.join(peers)
+    fixture.advance(by: .seconds(3))
+  }
+
+  private mutating func crash(_ peer: Peer) {
+    fixture.silence(peer)
+    fixture.advance(by: .seconds(30))
+  }
+
+  private mutating func waitForAll() throws -> Receipt {
+    let effects = fixture.requestSet(5, waitFor: .all, within: .seconds(1)) + fixture.advance(by: .seconds(1))
+    return try #require(effects.receipts.first)
+  }
+
+  private mutating func statedCount(to peer: Peer) -> Int? {
+    fixture.receivePing(from: peer).sent(.ack).first?.message.nodeCount
+  }
+
+  // MARK: After a restart
+
+  @Test(arguments: [false, true])
+  mutating func `a member that is down counts after two restarts`(diedBefore: Bool) throws {
+    if diedBefore { crash(Peer(2)) }
+
+    restart(meeting: [Peer(1).inNextIncarnation])
+    restart(meeting: [Peer(1).inNextIncarnation])
+
+    let receipt = try waitForAll()
+    #expect([receipt.copies, receipt.needed] == [2, 3])
+    #expect(receipt.behind == ["p2"])
+    #expect(statedCount(to: Peer(1).inNextIncarnation) == 3)
+  }
+
+  @Test(arguments: [Peer(2), Peer(9, named: "p2"), Peer(2, named: "p9")])
+  mutating func `a member with its name or its address takes its place`(successor: Peer) throws {
+    restart(meeting: [Peer(1).inNextIncarnation, successor.inNextIncarnation])
+
+    #expect(try waitForAll().outcome == .copied)
+    #expect(missing == [])
+  }
+
+  @Test mutating func `another newcomer does not take its place`() {
+    restart(meeting: [Peer(1).inNextIncarnation, Peer(9)])
+
+    #expect(missing == ["p2"])
+  }
+
+  @Test mutating func `a member that has its address now does not stand for both`() {
+    restart(meeting: [Peer(2, named: "p1").inNextIncarnation])
+
+    #expect(missing == ["p2"])
+  }
+
+  @Test mutating func `a member that comes back twice does not stand for a namesake`() {
+    let twin = Peer(3, named: "p1")
+    fixture.join([twin])
+    restart(meeting: [Peer(1).inNextIncarnation, Peer(2).inNextIncarnation])
+
+    crash(Peer(1))
+    fixture.join([Peer(1).inNextIncarnation.inNextIncarnation.withUnknownCookie])
+
+    #expect(fixture.member(Peer(1))?.status == .alive)
+    #expect(missing == ["p1"])
+  }
+
+  @Test mutating func `a member that left before the restart does not count`() {
+    fixture.silence(Peer(2))
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+
+    restart(meeting: [Peer(1).inNextIncarnation])
+
+    #expect(missing == [])
+  }
+
+  @Test mutating func `a restart does not prolong a dead member's hour`() {
+    crash(Peer(2))
+
+    restart(after: .seconds(3540), meeting: [Peer(1).inNextIncarnation])
+    #expect(missing == ["p2"])
+
+    fixture.advance(by: .seconds(60))
+    #expect(missing == [])
+    #expect(fixture.node.expectedMembers.map(\.name) == ["p1"])
+  }
+
+  @Test mutating func `a member that was active counts after a night without power`() {
+    restart(after: .seconds(36_000), meeting: [Peer(1).inNextIncarnation])
+
+    #expect(missing == ["p2"])
+  }
+
+  @Test mutating func `a node that moves keeps counting`() {
+    crash(Peer(2))
+
+    _ = fixture.handle(.moved(to: Identity(address: Peer(7).address, name: "self", httpPort: 8080)))
+
+    #expect(missing.sorted() == ["p1", "p2"])
+  }
+
+  // MARK: Witnesses
+
+  @Test(arguments: [(count: 2, missing: []), (count: 3, missing: ["p2"]), (count: nil, missing: ["p2"])])
+  mutating func `a member that has run meanwhile shows who has left`(count: Int?, missing: [String]) {
+    restart(meeting: [Peer(1).counting(count)])
+
+    #expect(self.missing == missing)
+  }
+
+  @Test mutating func `a witness with other members shows nothing`() {
+    fixture = NodeFixture(lastSeen: fixture.node.lastSeen, expected: fixture.node.expectedMembers)
+    fixture.digests[Peer(1).address] = 1
+    fixture.responding = [Peer(1).counting(2)]
+    let join = fixture.advance(by: .seconds(3))
+
+    #expect(!join.sent(.join).isEmpty)
+    #expect(fixture.member(Peer(1))?.status == .alive)
+    #expect(missing == ["p2"])
+  }
+
+  @Test mutating func `a witness may never have met a member that died earlier`() {
+    crash(Peer(2))
+
+    restart(meeting: [Peer(1).counting(2)])
+
+    #expect(missing == ["p2"])
+  }
+
+  @Test(arguments: [(minutes: 59, missing: ["p1", "p2"]), (minutes: 61, missing: [])])
+  mutating func `any member that has run for an hour is a witness`(minutes: Int, missing: [String]) {
+    var stranger = Peer(9).withClock(.zero).counting(2)
+    stranger.incarnation = NodeFixture.wall - UInt64(minutes) * 60_000_000
+
+    restart(meeting: [stranger])
+
+    #expect(self.missing == missing)
+  }
+
+  // MARK: The members' counts
+
+  @Test mutating func `an ack counts the dead, but not what others count`() {
+    fixture.responding[0].nodeCount = 9
+    crash(Peer(2))
+
+    #expect(statedCount(to: Peer(1)) == 3)
+  }
+
+  @Test mutating func `an ack to a stranger withholds the count, and one with a size states none`() {
+    let acks = fixture.receivePing(from: Peer(9)).sent(.ack)
+    #expect(acks.map(\.message.nodeCount) == [nil])
+
+    fixture = NodeFixture.settled(peers: 2) { $0.size = 3 }
+    #expect(statedCount(to: Peer(1)) == 0)
+  }
+
+  @Test mutating func `a large cluster states its count only while it misses a member`() {
+    fixture = NodeFixture.preloaded(peers: 70)
+    #expect(statedCount(to: Peer(1)) == 0)
+
+    fixture.silence(Peer(2))
+    fixture.accuse(Peer(2), by: Peer(1))
+    fixture.advance(by: .seconds(30))
+
+    #expect(statedCount(to: Peer(1)) == 71)
+  }
+
+  @Test mutating func `a wait for all and the status take the greatest count`() throws {
+    fixture.responding[0].nodeCount = 5
+    fixture.responding[1].nodeCount = 4
+
+    let receipt = try waitForAll()
+    _ = fixture.handle(.statusRequested)
+    fixture.advance(by: .seconds(3))
+
+    #expect([receipt.copies, receipt.needed] == [3, 5])
+    #expect(fixture.node.polledStatus(of: fixture.node.stamp, at: fixture.now).greatestNodeCount == 5)
+  }
+
+  @Test(arguments: [nil, 4]) mutating func `a member that withholds its count, or lags, is asked again`(count: Int?) {
+    fixture = NodeFixture()
+    fixture.join([Peer(1).counting(count), Peer(2)])
+    fixture.advance(by: .seconds(2))
+    fixture.node.detector.probe.stop()
+    var early = fixture.requestSet(5, waitFor: .all, within: .seconds(5)) + fixture.handle(.statusRequested)
+    early += fixture.advance(by: .milliseconds(200))
+
+    fixture.responding[0].nodeCount = 3
+    let later = fixture.advance(by: .milliseconds(300))
+
+    #expect(early.receipts.isEmpty)
+    #expect(later.receiptOutcomes == [.copied])
+    #expect(fixture.node.polledStatus(of: fixture.node.stamp, at: fixture.now).greatestNodeCount == 3)
+  }
+
+  @Test mutating func `a member's next process must state its own count`() throws {
+    fixture.silence(Peer(1))
+    fixture.join([Peer(1).inNextIncarnation.withUnknownCookie.counting(nil)])
+
+    #expect(try waitForAll().behind == ["p1"])
+  }
+
+  @Test mutating func `a member that has left takes its count with it`() {
+    fixture.responding[0].nodeCount = 4
+    _ = fixture.requestSet(5, waitFor: .all, within: .seconds(5))
+    fixture.advance(by: .milliseconds(200))
+
+    fixture.silence(Peer(1))
+    let effects = fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)]) + fixture.advance(by: .seconds(1))
+
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+
+  @Test mutating func `a wait for a number needs no count`() {
+    fixture = NodeFixture()
+    fixture.join([Peer(1).counting(nil), Peer(2)])
+
+    let effects = fixture.requestSet(5, waitFor: .count(3), within: .seconds(1)) + fixture.advance(by: .seconds(1))
+
+    #expect(effects.receiptOutcomes == [.copied])
+  }
+}
+
+extension Peer {
+  fileprivate func counting(_ count: Int?) -> Peer {
+    var peer = self
+    peer.nodeCount = count
+    return peer
+  }
+}
