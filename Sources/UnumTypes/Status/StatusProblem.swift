@@ -157,7 +157,7 @@ extension ClusterStatus {
   fileprivate func remedyForMissingNodes(sizeSetting: String) -> String {
     let missing = missingNodes
     if size == nil, missing.names.count < missing.count {
-      return "For the names, run unum status on a node that has been a member for longer"
+      return "For the names, run unum status on the other nodes"
     }
     if missing.names.isEmpty { return MissingNodes.startOrCorrect(sizeSetting) }
     if missing.mayIncludeRetired { return MissingNodes.startUnlessRetired }

@@ -155,7 +155,7 @@ struct FuzzInput {
     if message.body == .ack { message.alarms = Self.alarms(from: bits.field(5...7)) }
     if message.body == .ack, message.digest & 16 != 0 {
       // Nothing may follow withheld alarms.
-      message.nodeCount = message.alarms == nil ? nil : Int(message.digest >> 48)
+      message.nodeCount = message.alarms == nil ? nil : NodeCount(rawValue: UInt16(message.digest >> 48))
     }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)

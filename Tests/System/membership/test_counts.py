@@ -42,7 +42,7 @@ def test_a_member_that_is_down_counts_after_all_others_have_restarted(nodes):
         node.kill()
     for node in nodes[:2]:
         node.start()
-    until(lambda: is_formed(nodes[:2]) and all(node.is_ready() for node in nodes[:2]))
+    until(lambda: is_formed(nodes[:2]))
 
     for node in nodes[:2]:
         assert_one_is_missing(node, total=3)
@@ -57,17 +57,31 @@ def test_a_newcomer_counts_a_member_that_died_before_it_came(network, nodes):
     until(lambda: all(node.statuses()[nodes[2].name] == "dead" for node in nodes[:2]))
 
     newcomer = network.host("10.0.0.4/24").start_with_defaults(*SEEDS)
-    until(lambda: len(newcomer.alive_addresses()) == 3 and newcomer.is_ready())
-    until(lambda: all(len(node.alive_addresses()) == 3 for node in nodes[:2]))
+    until(lambda: is_formed([*nodes[:2], newcomer]))
 
     assert_one_is_missing(newcomer, total=4)
 
 
-def test_a_member_that_left_while_a_node_was_down_does_not_count(nodes):
-    nodes[0].stop()
-    nodes[2].stop()
+def test_a_dead_member_counts_after_all_others_have_stopped_in_order(nodes):
+    nodes[2].kill()
+    until(lambda: all(node.statuses()[nodes[2].name] == "dead" for node in nodes[:2]))
 
-    nodes[0].start()
+    for node in nodes[:2]:
+        node.stop()
+    for node in nodes[:2]:
+        node.start()
+    until(lambda: is_formed(nodes[:2]))
+
+    assert_one_is_missing(nodes[0], total=3)
+
+
+def test_fewer_nodes_may_start_after_all_have_stopped_in_order(nodes):
+    for node in nodes:
+        node.stop()
+
+    for node in nodes[:2]:
+        node.start()
+    until(lambda: is_formed(nodes[:2]))
 
     assert nodes[0].ask("POST /set/0?wait=all&timeout=10s").status == 200
     until(lambda: all(node.cluster_status()["healthy"] for node in nodes[:2]))

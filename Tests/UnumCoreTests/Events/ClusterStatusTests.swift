@@ -94,7 +94,7 @@ struct ClusterStatusTests {
   }
 
   @Test func `without a size, the nodes that only other members count are missing too`() {
-    let remedy = "For the names, run unum status on a node that has been a member for longer"
+    let remedy = "For the names, run unum status on the other nodes"
     let unnamed = status(member(1, .alive, .current), counted: 3)
     let partlyNamed = status(member(1, .dead), counted: 3)
 

@@ -30,7 +30,7 @@ struct Peer: Equatable {
   var referral: Message.Referral?
   var isLossy = false
   var alarms: AlarmSet? = []
-  var nodeCount: Int? = 0
+  var nodeCount: NodeCount? = .unstated
   /// Authenticates its datagrams to the node under test.
   var cookie: UInt64
 

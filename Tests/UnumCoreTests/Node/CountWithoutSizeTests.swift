@@ -8,6 +8,7 @@ struct CountWithoutSizeTests {
   private var fixture = NodeFixture.settled(peers: 2)
 
   private var missing: [String] { fixture.status.missing.names }
+  private var polledCount: Int { fixture.node.polledStatus(of: fixture.node.stamp, at: fixture.now).greatestNodeCount }
 
   /// Restarts the node with what its disk would hold, and lets it meet these peers.
   private mutating func restart(after downtime: Duration = .zero, meeting peers: [Peer]) {
@@ -28,7 +29,7 @@ struct CountWithoutSizeTests {
     return try #require(effects.receipts.first)
   }
 
-  private mutating func statedCount(to peer: Peer) -> Int? {
+  private mutating func statedCount(to peer: Peer) -> NodeCount? {
     fixture.receivePing(from: peer).sent(.ack).first?.message.nodeCount
   }
 
@@ -44,7 +45,7 @@ struct CountWithoutSizeTests {
     let receipt = try waitForAll()
     #expect([receipt.copies, receipt.needed] == [2, 3])
     #expect(receipt.behind == ["p2"])
-    #expect(statedCount(to: Peer(1).inNextIncarnation) == 3)
+    #expect(statedCount(to: Peer(1).inNextIncarnation) == NodeCount(active: 2, missing: 1))
   }
 
   @Test(arguments: [Peer(2), Peer(9, named: "p2"), Peer(2, named: "p9")])
@@ -113,51 +114,45 @@ struct CountWithoutSizeTests {
     #expect(missing.sorted() == ["p1", "p2"])
   }
 
-  // MARK: Witnesses
-
-  @Test(arguments: [(count: 2, missing: []), (count: 3, missing: ["p2"]), (count: nil, missing: ["p2"])])
-  mutating func `a member that has run meanwhile shows who has left`(count: Int?, missing: [String]) {
-    restart(meeting: [Peer(1).counting(count)])
-
-    #expect(self.missing == missing)
-  }
-
-  @Test mutating func `a witness with other members shows nothing`() {
-    fixture = NodeFixture(lastSeen: fixture.node.lastSeen, expected: fixture.node.expectedMembers)
-    fixture.digests[Peer(1).address] = 1
-    fixture.responding = [Peer(1).counting(2)]
-    let join = fixture.advance(by: .seconds(3))
-
-    #expect(!join.sent(.join).isEmpty)
-    #expect(fixture.member(Peer(1))?.status == .alive)
-    #expect(missing == ["p2"])
-  }
-
-  @Test mutating func `a witness may never have met a member that died earlier`() {
+  @Test mutating func `a node that leaves in order keeps only the dead and the suspect`() {
+    fixture.join([Peer(3)])
     crash(Peer(2))
+    fixture.silence(Peer(3))
+    fixture.accuse(Peer(3), by: Peer(1))
 
-    restart(meeting: [Peer(1).counting(2)])
+    _ = fixture.handle(.leaveRequested)
 
-    #expect(missing == ["p2"])
+    #expect(fixture.node.expectedMembers.map(\.name) == ["p2", "p3"])
   }
 
-  @Test(arguments: [(minutes: 59, missing: ["p1", "p2"]), (minutes: 61, missing: [])])
-  mutating func `any member that has run for an hour is a witness`(minutes: Int, missing: [String]) {
-    var stranger = Peer(9).withClock(.zero).counting(2)
-    stranger.incarnation = NodeFixture.wall - UInt64(minutes) * 60_000_000
+  @Test mutating func `a member that left while the cluster had a size does not count`() {
+    fixture = NodeFixture.settled(peers: 2) { $0.size = 3 }
+    fixture.silence(Peer(2))
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
 
-    restart(meeting: [stranger])
+    restart(meeting: [Peer(1).inNextIncarnation])
 
-    #expect(self.missing == missing)
+    #expect(missing == [])
+  }
+
+  @Test mutating func `any newcomer stands for the member whose address the node has now`() {
+    fixture = NodeFixture(
+      address: Peer(1).address, lastSeen: fixture.node.lastSeen, expected: fixture.node.expectedMembers)
+    fixture.join([Peer(2, named: "y")])
+    #expect(missing == ["p1"])
+
+    fixture.join([Peer(0, named: "z")])
+
+    #expect(missing == [])
   }
 
   // MARK: The members' counts
 
   @Test mutating func `an ack counts the dead, but not what others count`() {
-    fixture.responding[0].nodeCount = 9
+    fixture.responding[0].nodeCount = NodeCount(active: 9, missing: 0)
     crash(Peer(2))
 
-    #expect(statedCount(to: Peer(1)) == 3)
+    #expect(statedCount(to: Peer(1)) == NodeCount(active: 2, missing: 1))
   }
 
   @Test mutating func `an ack to a stranger withholds the count, and one with a size states none`() {
@@ -165,30 +160,58 @@ struct CountWithoutSizeTests {
     #expect(acks.map(\.message.nodeCount) == [nil])
 
     fixture = NodeFixture.settled(peers: 2) { $0.size = 3 }
-    #expect(statedCount(to: Peer(1)) == 0)
+    #expect(statedCount(to: Peer(1)) == .unstated)
   }
 
-  @Test mutating func `a large cluster states its count only while it misses a member`() {
+  @Test mutating func `a large cluster's count never drops with a death, however often it is asked for`() {
     fixture = NodeFixture.preloaded(peers: 70)
-    #expect(statedCount(to: Peer(1)) == 0)
-
     fixture.silence(Peer(2))
     fixture.accuse(Peer(2), by: Peer(1))
-    fixture.advance(by: .seconds(30))
 
-    #expect(statedCount(to: Peer(1)) == 71)
+    for _ in 0..<100 {
+      #expect(statedCount(to: Peer(1))?.total(beside: 0) == 71)
+      fixture.advance(by: .milliseconds(300))
+    }
+
+    #expect(statedCount(to: Peer(1)) == NodeCount(active: 70, missing: 1))
+  }
+
+  @Test(arguments: [(missing: 0, total: 0), (missing: 1, total: 73)])
+  mutating func `a large cluster's status takes only the count of a member that misses one`(missing: Int, total: Int) {
+    fixture = NodeFixture.preloaded(peers: 70)
+    fixture.responding[0].nodeCount = NodeCount(active: 72, missing: missing)
+
+    _ = fixture.handle(.statusRequested)
+    fixture.advance(by: .seconds(3))
+
+    #expect(polledCount == total)
+  }
+
+  @Test mutating func `a newcomer that a member has yet to list does not stand in for its dead one`() throws {
+    fixture.responding[0].nodeCount = NodeCount(active: 2, missing: 1)
+
+    #expect(try waitForAll().needed == 4)
+  }
+
+  @Test mutating func `a status does not ask again if a member with our list counts more`() {
+    fixture.responding[0].nodeCount = NodeCount(active: 3, missing: 1)
+
+    _ = fixture.handle(.statusRequested)
+    fixture.advance(by: .milliseconds(20))
+
+    #expect(polledCount == 4)
   }
 
   @Test mutating func `a wait for all and the status take the greatest count`() throws {
-    fixture.responding[0].nodeCount = 5
-    fixture.responding[1].nodeCount = 4
+    fixture.responding[0].nodeCount = NodeCount(active: 5, missing: 0)
+    fixture.responding[1].nodeCount = NodeCount(active: 4, missing: 0)
 
     let receipt = try waitForAll()
     _ = fixture.handle(.statusRequested)
     fixture.advance(by: .seconds(3))
 
     #expect([receipt.copies, receipt.needed] == [3, 5])
-    #expect(fixture.node.polledStatus(of: fixture.node.stamp, at: fixture.now).greatestNodeCount == 5)
+    #expect(polledCount == 5)
   }
 
   @Test(arguments: [nil, 4]) mutating func `a member that withholds its count, or lags, is asked again`(count: Int?) {
@@ -196,15 +219,16 @@ struct CountWithoutSizeTests {
     fixture.join([Peer(1).counting(count), Peer(2)])
     fixture.advance(by: .seconds(2))
     fixture.node.detector.probe.stop()
+    fixture.digests[Peer(1).address] = 1
     var early = fixture.requestSet(5, waitFor: .all, within: .seconds(5)) + fixture.handle(.statusRequested)
     early += fixture.advance(by: .milliseconds(200))
 
-    fixture.responding[0].nodeCount = 3
+    fixture.responding[0].nodeCount = NodeCount(active: 3, missing: 0)
     let later = fixture.advance(by: .milliseconds(300))
 
     #expect(early.receipts.isEmpty)
     #expect(later.receiptOutcomes == [.copied])
-    #expect(fixture.node.polledStatus(of: fixture.node.stamp, at: fixture.now).greatestNodeCount == 3)
+    #expect(polledCount == 3)
   }
 
   @Test mutating func `a member's next process must state its own count`() throws {
@@ -215,7 +239,7 @@ struct CountWithoutSizeTests {
   }
 
   @Test mutating func `a member that has left takes its count with it`() {
-    fixture.responding[0].nodeCount = 4
+    fixture.responding[0].nodeCount = NodeCount(active: 4, missing: 0)
     _ = fixture.requestSet(5, waitFor: .all, within: .seconds(5))
     fixture.advance(by: .milliseconds(200))
 
@@ -238,7 +262,7 @@ struct CountWithoutSizeTests {
 extension Peer {
   fileprivate func counting(_ count: Int?) -> Peer {
     var peer = self
-    peer.nodeCount = count
+    peer.nodeCount = count.map { NodeCount(active: $0, missing: 0) }
     return peer
   }
 }

@@ -132,12 +132,12 @@ struct RoomToGrowTests {
     #expect(try Wire.decode(bytes, cluster: Self.cluster) == join)
   }
 
-  @Test(arguments: [(0x0102, [0, 0, 0, 1, 1, 2, 0]), (nil, [0, 0, 0, 1, 0])] as [(Int?, [UInt8])])
+  @Test(arguments: [(0x0102, [0, 0, 0, 1, 0x81, 2, 0]), (nil, [0, 0, 0, 1, 0])] as [(Int?, [UInt8])])
   func `an ack's count follows the fields that 0.1.0 reads, unless it is withheld`(count: Int?, tail: [UInt8]) throws {
     var plain = Peer(1).message(.ack)
     plain.alarms = AlarmSet(rawValue: 1)
     var ack = plain
-    ack.nodeCount = count
+    ack.nodeCount = count.map { NodeCount(active: $0 - 1, missing: 1) }
 
     let bytes = Wire.encode(ack, cluster: Self.cluster)
 

@@ -14,16 +14,18 @@ struct AbsentMembers: Sendable {
   private var isComplete = false
   /// Empty with a size.
   private var former: FormerMembers
-  private let lifetime: Duration
 
   /// - Parameters:
   ///   - expected: the result of `expected(in:)` in this node's last run.
-  ///   - lostAt: when the member at this address was lost, if that is known.
-  init(expected: [NamedMember], lostAt: (Address) -> Instant?, at now: Instant, _ settings: Settings) {
+  ///   - lostAt: as for `FormerMembers`.
+  init(
+    expected: [NamedMember], lostAt: (Address) -> Instant?, localAddress: Address, at now: Instant, _ settings: Settings
+  ) {
     lost = settings.size == nil ? [] : expected
     isComplete = settings.size == 1
-    lifetime = settings.tombstoneLifetime
-    former = FormerMembers(settings.size == nil ? expected : [], lostAt: lostAt, at: now, lifetime: lifetime)
+    former = FormerMembers(
+      settings.size == nil ? expected : [], lostAt: lostAt, localAddress: localAddress, at: now,
+      lifetime: settings.tombstoneLifetime)
   }
 
   // MARK: Changes of the member list
@@ -55,29 +57,26 @@ struct AbsentMembers: Sendable {
       if members.activeCount <= size, Namesakes(in: members).haveReplaced(member) { return }
       lost = []
     }
-    lost.removeAll { $0.name == member.name && $0.address == member.address }
+    lost.removeAll { $0 == NamedMember(member) }
     lost.insert(NamedMember(member), at: 0)
     if lost.count > NamedMember.maximumRemembered { lost.removeLast() }
-  }
-
-  mutating func ackReceived(_ ack: Message, in members: Membership, at now: Instant) {
-    if !former.isEmpty { former.ackReceived(ack, in: members, at: now, lifetime: lifetime) }
   }
 
   // MARK: Queries
 
   /// The members that this node would miss if it started again now.
   func expected(in members: Membership, except localAddress: Address, size: Int?, at now: Instant) -> [NamedMember] {
-    let peers = members.active(except: localAddress).prefix(NamedMember.maximumRemembered)
-    let active = peers.compactMap { members[$0] }.map(NamedMember.init)
+    let keepsAlive = size != nil || members[localAddress]?.state != .left
+    let peers = members.active(except: localAddress).lazy.compactMap { members[$0] }
+    let kept = peers.filter { keepsAlive || $0.state == .suspect }.prefix(NamedMember.maximumRemembered)
     let dead = size == nil ? members.unreplacedDead.map { NamedMember(members[$0]) } : []
-    let all = unreplaced(in: members) + dead + former.missing(at: now) + active
+    let all = unreplaced(in: members) + dead + former.missing(at: now) + kept.map(NamedMember.init)
     return Array(all.prefix(NamedMember.maximumRemembered))
   }
 
   /// How many nodes a cluster without a size lacks. That takes a search of the list only if it has tombstones.
   func missingCount(in members: Membership, at now: Instant) -> Int {
-    if members.tombstoneCount == 0, former.isEmpty { return 0 }
+    if members.tombstoneCount == 0, former.missing(at: now).isEmpty { return 0 }
     return missing(from: members, size: nil, at: now).count
   }
 
@@ -117,16 +116,11 @@ package struct NamedMember: Equatable, Sendable {
 
   package var name: String
   package var address: Address
-  /// Nil unless the member was still active when it was remembered.
-  package var incarnation: UInt64?
 
-  package init(name: String, address: Address, incarnation: UInt64? = nil) {
+  package init(name: String, address: Address) {
     self.name = name
     self.address = address
-    self.incarnation = incarnation
   }
 
-  fileprivate init(_ member: MemberEntry) {
-    self.init(name: member.name, address: member.address, incarnation: member.isActive ? member.incarnation : nil)
-  }
+  fileprivate init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }
 }

@@ -4,9 +4,10 @@
 // a wait for all would succeed without it. So the members of the last run count until they are back, for as long as a
 // tombstone would.
 //
-// One of them may have left in order while we were down. Only a *witness* can tell us: a member that ran all that time.
+// A node that leaves in order keeps only those that it misses, and relies on the others' counts when it is back.
+// Otherwise a scale-down during its stop would fail every wait for an hour.
 //
-// Rejected: believing any member that misses nobody. It may have restarted too, on an older disk or an empty one.
+// Rejected: forgetting them once a member misses nobody. That member may never have met them.
 
 /// The members of this node's last run that it has not met again.
 struct FormerMembers: Sendable {
@@ -18,41 +19,36 @@ struct FormerMembers: Sendable {
   }
 
   private var entries: [Entry]
+  private let localAddress: Address
 
-  /// - Parameter lostAt: when the member at this address was lost, if that is known.
-  init(_ members: [NamedMember], lostAt: (Address) -> Instant?, at now: Instant, lifetime: Duration) {
-    entries = members.map { Entry(member: $0, expiresAt: (lostAt($0.address) ?? now) + lifetime) }
+  /// - Parameter lostAt: when the member at this address was lost; nil if it has left, or this node has the address.
+  init(
+    _ members: [NamedMember], lostAt: (Address) -> Instant?, localAddress: Address, at now: Instant, lifetime: Duration
+  ) {
+    self.localAddress = localAddress
+    entries = members.compactMap { member in
+      let since = member.address == localAddress ? now : lostAt(member.address)
+      return since.map { Entry(member: member, expiresAt: $0 + lifetime) }
+    }
   }
 
-  var isEmpty: Bool { entries.isEmpty }
-
-  /// Those that still count. None has an incarnation, because none was active in this run.
+  /// Those that still count.
   func missing(at now: Instant) -> [NamedMember] {
-    let missing = entries.filter { $0.successor == nil && now < $0.expiresAt }
-    return missing.map { NamedMember(name: $0.member.name, address: $0.member.address) }
+    entries.isEmpty ? [] : entries.filter { $0.successor == nil && now < $0.expiresAt }.map(\.member)
   }
 
-  /// Lets a member take one place at most, because hosts may share a name. The name ranks before the address, because
-  /// containers get their addresses in the order in which they start.
+  /// Lets a member take one place at most, because hosts may share a name.
+  ///
+  /// Containers get their addresses in the order in which they start. So the name ranks before the address, and the
+  /// member whose address we have now may be anywhere.
   mutating func memberArrived(_ member: MemberEntry) {
     guard !entries.contains(where: { $0.successor == member.address }) else { return }
     let open = entries.indices.filter { entries[$0].successor == nil }
     let namesakes = open.filter { entries[$0].member.name == member.name }
-    let candidates = namesakes.isEmpty ? open : namesakes
-    guard let index = candidates.first(where: { entries[$0].member.address == member.address }) ?? namesakes.first
-    else { return }
+    let atItsAddress = (namesakes.isEmpty ? open : namesakes).first { entries[$0].member.address == member.address }
+    let atOurAddress = open.first { entries[$0].member.address == localAddress }
+    guard let index = atItsAddress ?? namesakes.first ?? atOurAddress else { return }
     entries[index].successor = member.address
-  }
-
-  /// Forgets those whose end the sender has witnessed, if it lists the same members as we do and misses nobody.
-  mutating func ackReceived(_ ack: Message, in members: Membership, at now: Instant, lifetime: Duration) {
-    if !entries.contains(where: { $0.successor == nil && now < $0.expiresAt }) { return entries.removeAll() }
-    guard let count = ack.nodeCount, count <= members.activeCount, ack.digest == members.digest else { return }
-    // An incarnation is the time of the start. Whom a member has not seen for a tombstone's lifetime counts nowhere.
-    if ack.clock > ack.sender.incarnation + UInt64(lifetime.microseconds) { return entries.removeAll() }
-    // The same process as in our last run knew those that were active then, but may have joined after the others died.
-    let earlier = entries.first { $0.member.address == ack.sender.address }
-    guard earlier?.member.incarnation == ack.sender.incarnation else { return }
-    entries.removeAll { $0.successor == nil && $0.member.incarnation != nil }
+    if open.count == 1 { entries = [] }
   }
 }

@@ -10,10 +10,23 @@ struct StatusPoller: Sendable {
   struct Reply: Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
-    let nodeCount: Int
+    let nodeCount: NodeCount
+    let digest: UInt64
     let incarnation: UInt64
     /// When we sent the ping. The reply's age counts from then, because the ack may have waited in a socket.
     let sentAt: Instant
+
+    /// How many nodes the cluster has according to this member.
+    func total(_ context: Context) -> Int {
+      // In a large cluster, some member has nearly always heard of a newcomer that we are still to ping.
+      if context.isLarge, !nodeCount.isAnyMissing { return 0 }
+      return nodeCount.total(beside: context.members.activeCount)
+    }
+
+    /// Whether the member may count more nodes than are active only because one of us is a moment behind.
+    func isInDoubt(_ context: Context) -> Bool {
+      digest != context.members.digest && total(context) > context.members.activeCount
+    }
   }
 
   /// A member that a round asks.
@@ -31,13 +44,11 @@ struct StatusPoller: Sendable {
     /// The next entry of this pass.
     var cursor = 0
     var passes = 1
-    /// How many nodes we count. A member that counts more is asked again, because one of us may be a moment behind.
-    var nodeCount = Int.max
 
     func isComplete(_ context: Context) -> Bool { !entries.contains { awaits($0, context) } }
 
     func awaits(_ entry: Entry, _ context: Context) -> Bool {
-      if let reply = entry.reply, reply.stamp.covers(stamp), reply.nodeCount <= nodeCount { return false }
+      if let reply = entry.reply, reply.stamp.covers(stamp), !reply.isInDoubt(context) { return false }
       return context.isActive(entry.address)
     }
   }
@@ -82,19 +93,14 @@ struct StatusPoller: Sendable {
     // Acks may be reordered, so keep the reply to the latest ping.
     if let existing = round?.entries[index].reply, existing.sentAt > sentAt { return }
     round?.entries[index].reply = Reply(
-      stamp: message.stamp, alarms: alarms, nodeCount: nodeCount, incarnation: message.sender.incarnation,
-      sentAt: sentAt)
+      stamp: message.stamp, alarms: alarms, nodeCount: nodeCount, digest: message.digest,
+      incarnation: message.sender.incarnation, sentAt: sentAt)
   }
 
   /// Begins, continues or finishes a round.
   /// - Parameter takePingToken: takes a token from the rate limit; false if there is none.
-  mutating func advance(
-    _ stamp: Stamp, absent: AbsentMembers, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox
-  ) {
+  mutating func advance(_ stamp: Stamp, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox) {
     var round = self.round.take() ?? makeRound(for: stamp, context)
-    if context.settings.size == nil {
-      round.nodeCount = context.members.activeCount + absent.missingCount(in: context.members, at: context.time)
-    }
     let isPassComplete = round.cursor == round.entries.count
     if isPassComplete, nextPassAt <= context.time {
       round.cursor = 0
