@@ -114,15 +114,27 @@ struct CountWithoutSizeTests {
     #expect(missing.sorted() == ["p1", "p2"])
   }
 
-  @Test mutating func `a node that leaves in order keeps only the dead and the suspect`() {
-    fixture.join([Peer(3)])
-    crash(Peer(2))
-    fixture.silence(Peer(3))
-    fixture.accuse(Peer(3), by: Peer(1))
+  @Test(arguments: [(Record.State.alive, []), (.suspect, ["p1", "p2"]), (.dead, ["p2", "p1"])])
+  mutating func `a node that leaves in order keeps its members only if one may be down`(
+    state: Record.State, names: [String]
+  ) {
+    if state == .suspect { fixture.accuse(Peer(2), by: Peer(1)) }
+    if state == .dead { crash(Peer(2)) }
 
     _ = fixture.handle(.leaveRequested)
 
-    #expect(fixture.node.expectedMembers.map(\.name) == ["p2", "p3"])
+    #expect(fixture.node.expectedMembers.map(\.name) == names)
+  }
+
+  @Test mutating func `a node that is back at a dead member's address still misses it`() {
+    crash(Peer(2))
+    _ = fixture.handle(.leaveRequested)
+
+    fixture = NodeFixture(
+      address: Peer(2).address, lastSeen: fixture.node.lastSeen, expected: fixture.node.expectedMembers)
+    fixture.join([Peer(1)])
+
+    #expect(missing == ["p2"])
   }
 
   @Test mutating func `a member that left while the cluster had a size does not count`() {
@@ -142,6 +154,41 @@ struct CountWithoutSizeTests {
     #expect(missing == ["p1"])
 
     fixture.join([Peer(0, named: "z")])
+
+    #expect(missing == [])
+  }
+
+  // MARK: Overwritten tombstones
+
+  @Test(arguments: [(name: "p1", missing: ["p2"]), (name: "p9", missing: [])])
+  mutating func `a newcomer at a dead member's address replaces it, but a known member does not`(
+    name: String, missing: [String]
+  ) {
+    crash(Peer(2))
+    fixture.silence(Peer(1))
+    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+
+    fixture.join([Peer(2, named: name).inNextIncarnation.withUnknownCookie])
+    #expect(self.missing == missing)
+
+    fixture.join([Peer(1, named: "p2").inNextIncarnation.withUnknownCookie])
+    #expect(self.missing == [])
+  }
+
+  @Test mutating func `a member of the last run does not replace a dead one either`() {
+    restart(meeting: [Peer(2)])
+    crash(Peer(2))
+
+    fixture.join([Peer(2, named: "p1").inNextIncarnation.withUnknownCookie])
+
+    #expect(missing == ["p2"])
+  }
+
+  @Test mutating func `two members that swap their addresses in a crash are not missed`() {
+    crash(Peer(1))
+    crash(Peer(2))
+
+    fixture.join([Peer(1, named: "p2"), Peer(2, named: "p1")].map(\.inNextIncarnation.withUnknownCookie))
 
     #expect(missing == [])
   }

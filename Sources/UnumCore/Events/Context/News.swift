@@ -6,6 +6,8 @@ enum News: Sendable {
   case arrived(Address)
   /// A member is dead, or has left.
   case gone(Address, isDead: Bool)
+  /// A member with another name is about to arrive at this dead member's address.
+  case displaced(NamedMember)
   /// An active member has another state or incarnation.
   case changed(Address)
   /// The other members should hear this claim.

@@ -3,7 +3,7 @@
 // The member list is not enough, because a restart empties it and tombstones expire. The address book is no help: it
 // keeps retired machines for ever, and drops the members that were stopped. So we track the members that have been
 // active since the cluster last had its stated size. Once the cluster is complete without a machine, that machine
-// counts as retired. Without a size, the dead members are missing, and those that a restart has hidden from the list
+// counts as retired. Without a size, the dead members are missing, and those that have dropped out of the list
 // (see `FormerMembers`).
 
 /// The members that a cluster lacks.
@@ -49,6 +49,14 @@ struct AbsentMembers: Sendable {
     return !wasMissed && !isListedTwice
   }
 
+  /// Keeps counting a dead member whose tombstone is overwritten, unless a newcomer replaces it or it runs elsewhere.
+  mutating func memberDisplaced(_ dead: NamedMember, in members: Membership, size: Int?, at now: Instant) {
+    guard size == nil, let name = members[dead.address]?.name, !members.activeNames.contains(dead.name) else { return }
+    let isListedTwice = (0..<members.count).count { members[$0].name == name } > 1
+    let wasMissed = former.missing(at: now).contains { $0.name == name }
+    if isListedTwice || wasMissed { former.add(displaced: dead, at: now) }
+  }
+
   mutating func memberGone(_ member: MemberEntry, from members: Membership, size: Int?) {
     guard let size else { return }
     if isComplete {
@@ -66,12 +74,12 @@ struct AbsentMembers: Sendable {
 
   /// The members that this node would miss if it started again now.
   func expected(in members: Membership, except localAddress: Address, size: Int?, at now: Instant) -> [NamedMember] {
-    let keepsAlive = size != nil || members[localAddress]?.state != .left
-    let peers = members.active(except: localAddress).lazy.compactMap { members[$0] }
-    let kept = peers.filter { keepsAlive || $0.state == .suspect }.prefix(NamedMember.maximumRemembered)
+    let peers = members.active(except: localAddress).prefix(NamedMember.maximumRemembered).compactMap { members[$0] }
     let dead = size == nil ? members.unreplacedDead.map { NamedMember(members[$0]) } : []
-    let all = unreplaced(in: members) + dead + former.missing(at: now) + kept.map(NamedMember.init)
-    return Array(all.prefix(NamedMember.maximumRemembered))
+    let absent = unreplaced(in: members) + dead + former.missing(at: now)
+    let hasLeft = members[localAddress]?.state == .left
+    if size == nil, hasLeft, absent.isEmpty, peers.allSatisfy({ $0.state == .alive }) { return [] }
+    return Array((absent + peers.map(NamedMember.init)).prefix(NamedMember.maximumRemembered))
   }
 
   /// How many nodes a cluster without a size lacks. That takes a search of the list only if it has tombstones.
@@ -122,5 +130,5 @@ package struct NamedMember: Equatable, Sendable {
     self.address = address
   }
 
-  fileprivate init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }
+  init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }
 }
