@@ -5,9 +5,9 @@
 // that was passed on would never expire.
 
 /// A member's active and missing nodes. It fits into two bytes, on the wire and in the member list.
-package struct NodeCount: RawRepresentable, Equatable, Sendable {
+package struct NodeCount: Equatable, Sendable {
   /// What a member states that has a size, or runs 0.1.0.
-  package static let unstated = NodeCount(rawValue: 0)
+  package static var unstated: NodeCount { NodeCount(rawValue: 0) }
   /// The highest bit. The others hold the total, for which they have three times the room that members need.
   private static let missingFlag: UInt16 = 0x8000
 
