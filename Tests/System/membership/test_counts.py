@@ -37,16 +37,21 @@ def assert_one_is_missing(node, total):
     assert (status["healthy"], status["count"]["all"]) == (False, total)
 
 
-def test_a_member_that_is_down_counts_after_all_others_have_restarted(nodes):
-    for node in nodes:
-        node.kill()
+@pytest.mark.parametrize("is_orderly", [False, True])
+def test_a_member_that_is_down_counts_after_all_others_have_restarted(nodes, is_orderly):
+    for node in nodes[:2]:
+        if is_orderly:
+            node.stop()
+        else:
+            node.kill()
+    nodes[2].kill()
     for node in nodes[:2]:
         node.start()
     until(lambda: is_formed(nodes[:2]))
 
     for node in nodes[:2]:
         assert_one_is_missing(node, total=3)
-        assert node.cluster_status()["count"]["gone"] == [nodes[2].name]
+    assert [nodes[2].name] in [node.cluster_status()["count"]["gone"] for node in nodes[:2]]
 
     nodes[2].start()
     assert nodes[0].ask("POST /set/1?wait=all&timeout=10s").status == 200
@@ -75,13 +80,11 @@ def test_a_dead_member_counts_after_all_others_have_stopped_in_order(nodes):
     assert_one_is_missing(nodes[0], total=3)
 
 
-def test_fewer_nodes_may_start_after_all_have_stopped_in_order(nodes):
-    for node in nodes:
-        node.stop()
+def test_a_member_that_left_while_a_node_was_stopped_does_not_count(nodes):
+    nodes[0].stop()
+    nodes[2].stop()
 
-    for node in nodes[:2]:
-        node.start()
-    until(lambda: is_formed(nodes[:2]))
+    nodes[0].start()
 
     assert nodes[0].ask("POST /set/0?wait=all&timeout=10s").status == 200
     until(lambda: all(node.cluster_status()["healthy"] for node in nodes[:2]))

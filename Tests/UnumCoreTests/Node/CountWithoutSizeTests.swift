@@ -114,16 +114,31 @@ struct CountWithoutSizeTests {
     #expect(missing.sorted() == ["p1", "p2"])
   }
 
-  @Test(arguments: [(Record.State.alive, []), (.suspect, ["p1", "p2"]), (.dead, ["p2", "p1"])])
-  mutating func `a node that leaves in order keeps its members only if one may be down`(
-    state: Record.State, names: [String]
+  @Test(arguments: [(Record.State.alive, []), (.suspect, ["p2"]), (.dead, ["p2"])])
+  mutating func `after an orderly stop, a running cluster answers for the members that were alive`(
+    state: Record.State, missing: [String]
   ) {
     if state == .suspect { fixture.accuse(Peer(2), by: Peer(1)) }
     if state == .dead { crash(Peer(2)) }
-
     _ = fixture.handle(.leaveRequested)
 
-    #expect(fixture.node.expectedMembers.map(\.name) == names)
+    restart(meeting: [Peer(1)])
+
+    #expect(self.missing == missing)
+  }
+
+  @Test mutating func `if no cluster is running, they count until any newcomer takes their place`() {
+    _ = fixture.handle(.leaveRequested)
+
+    restart(meeting: [Peer(1).nonAuthoritative])
+    fixture.receive(from: Peer(1))
+    #expect(missing == ["p2"], "a member that becomes ready after us knows no more than we do")
+
+    fixture.join([Peer(8, named: "p1")])
+    #expect(missing == ["p2"], "a member that moves is no newcomer")
+
+    fixture.join([Peer(9)])
+    #expect(missing == [])
   }
 
   @Test mutating func `a node that is back at a dead member's address still misses it`() {

@@ -57,6 +57,8 @@ struct AbsentMembers: Sendable {
     if isListedTwice || wasMissed { former.add(displaced: dead, at: now) }
   }
 
+  mutating func runningClusterFound(at now: Instant) { former.runningClusterFound(at: now) }
+
   mutating func memberGone(_ member: MemberEntry, from members: Membership, size: Int?) {
     guard let size else { return }
     if isComplete {
@@ -76,10 +78,12 @@ struct AbsentMembers: Sendable {
   func expected(in members: Membership, except localAddress: Address, size: Int?, at now: Instant) -> [NamedMember] {
     let peers = members.active(except: localAddress).prefix(NamedMember.maximumRemembered).compactMap { members[$0] }
     let dead = size == nil ? members.unreplacedDead.map { NamedMember(members[$0]) } : []
-    let absent = unreplaced(in: members) + dead + former.missing(at: now)
-    let hasLeft = members[localAddress]?.state == .left
-    if size == nil, hasLeft, absent.isEmpty, peers.allSatisfy({ $0.state == .alive }) { return [] }
-    return Array((absent + peers.map(NamedMember.init)).prefix(NamedMember.maximumRemembered))
+    let isHandingOver = size == nil && members[localAddress]?.state == .left
+    let active = peers.map { peer in
+      NamedMember(name: peer.name, address: peer.address, hasOutlivedUs: isHandingOver && peer.state == .alive)
+    }
+    let all = unreplaced(in: members) + dead + former.missing(at: now) + active
+    return Array(all.prefix(NamedMember.maximumRemembered))
   }
 
   /// How many nodes a cluster without a size lacks. That takes a search of the list only if it has tombstones.
@@ -124,10 +128,13 @@ package struct NamedMember: Equatable, Sendable {
 
   package var name: String
   package var address: Address
+  /// Whether it was alive when this node, which had no size, left in order (see `FormerMembers`).
+  package var hasOutlivedUs: Bool
 
-  package init(name: String, address: Address) {
+  package init(name: String, address: Address, hasOutlivedUs: Bool = false) {
     self.name = name
     self.address = address
+    self.hasOutlivedUs = hasOutlivedUs
   }
 
   init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }

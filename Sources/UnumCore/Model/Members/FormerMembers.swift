@@ -4,16 +4,16 @@
 // a partition, would then count no longer, and a wait for all would succeed without it. So it counts until it is back,
 // for a tombstone's lifetime.
 //
-// A node that misses nobody and leaves in order keeps no members, and relies on the others' counts when it is back.
-// Otherwise a scale-down during its stop would fail every wait for an hour.
+// Members that outlived our orderly stop may have been retired or recreated since, which must not fail every wait for
+// an hour. So any newcomer takes the place of one, and if we find the cluster running, we rely on its members' counts.
 //
-// Rejected: forgetting them once a member misses nobody. That member may never have met them.
+// Rejected: relying on them for all members. They may never have met one that died.
 
 /// The members that this node has known, and no longer lists.
 struct FormerMembers: Sendable {
   private struct Entry: Sendable {
     let member: NamedMember
-    let expiresAt: Instant
+    var expiresAt: Instant
     /// Whether a known member has its address now, so that only its name tells it.
     var isDisplaced = false
     /// Whether `member` has arrived and taken the entry's place, be it the same node or a replacement.
@@ -48,18 +48,26 @@ struct FormerMembers: Sendable {
     entries.append(Entry(member: member, expiresAt: now + lifetime, isDisplaced: true))
   }
 
+  /// Stops counting those that outlived us, because a member that was running before us knows what became of them.
+  mutating func runningClusterFound(at now: Instant) {
+    for index in entries.indices where entries[index].member.hasOutlivedUs { entries[index].expiresAt = now }
+  }
+
   /// Lets a member take one place at most, because hosts may share a name.
   ///
   /// Containers get their addresses in the order in which they start. So the name ranks before the address, and the
   /// member whose address we have now may be anywhere.
   mutating func memberArrived(_ member: MemberEntry) {
-    guard !entries.contains(where: { $0.hasArrived && $0.member == NamedMember(member) }) else { return }
+    let met = entries.filter { $0.hasArrived && $0.member.name == member.name }
+    guard !met.contains(where: { $0.member.address == member.address }) else { return }
     let open = entries.indices.filter { !entries[$0].hasArrived }
     let namesakes = open.filter { entries[$0].member.name == member.name }
-    let candidates = namesakes.isEmpty ? open.filter { !entries[$0].isDisplaced } : namesakes
+    let isNewcomer = met.isEmpty && namesakes.isEmpty
+    let candidates = isNewcomer ? open.filter { !entries[$0].isDisplaced } : namesakes
     let atItsAddress = candidates.first { entries[$0].member.address == member.address }
     let atOurAddress = candidates.first { entries[$0].member.address == localAddress }
-    guard let index = atItsAddress ?? namesakes.first ?? atOurAddress else { return }
+    let perhapsRetired = candidates.first { entries[$0].member.hasOutlivedUs }
+    guard let index = atItsAddress ?? namesakes.first ?? atOurAddress ?? perhapsRetired else { return }
     entries[index] = Entry(member: NamedMember(member), expiresAt: entries[index].expiresAt, hasArrived: true)
   }
 }
