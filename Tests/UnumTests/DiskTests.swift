@@ -389,7 +389,7 @@ import UnumCore
   @Test(arguments: [false, true])
   func `a restart finds the members' names, unless it is to forget them`(forgetsMembers: Bool) async throws {
     let named = members.map {
-      NamedMember(name: "two \"odd\"\nlines", address: $0.address, hasOutlivedUs: $0.lost == nil)
+      NamedMember(name: "two \"odd\"\nlines", address: $0.address, parting: $0.lost == nil ? .leftFirst : nil)
     }
     let disk = try open()
     disk.storeNames(named)

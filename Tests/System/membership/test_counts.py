@@ -39,7 +39,8 @@ def assert_one_is_missing(node, total):
 
 @pytest.mark.parametrize("is_orderly", [False, True])
 def test_a_member_that_is_down_counts_after_all_others_have_restarted(nodes, is_orderly):
-    for node in nodes[:2]:
+    # The node that stops last starts first, so only its count remains.
+    for node in reversed(nodes[:2]):
         if is_orderly:
             node.stop()
         else:

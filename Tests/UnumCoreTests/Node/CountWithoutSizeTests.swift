@@ -141,6 +141,15 @@ struct CountWithoutSizeTests {
     #expect(missing == [])
   }
 
+  @Test mutating func `a member that stopped with us is no newcomer`() {
+    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+    _ = fixture.handle(.leaveRequested)
+
+    restart(meeting: [Peer(1).inNextIncarnation.nonAuthoritative])
+
+    #expect(missing == ["p2"])
+  }
+
   @Test mutating func `a node that is back at a dead member's address still misses it`() {
     crash(Peer(2))
     _ = fixture.handle(.leaveRequested)

@@ -21,7 +21,7 @@ struct AbsentMembers: Sendable {
   init(
     expected: [NamedMember], lostAt: (Address) -> Instant?, localAddress: Address, at now: Instant, _ settings: Settings
   ) {
-    lost = settings.size == nil ? [] : expected
+    lost = settings.size == nil ? [] : expected.filter { $0.parting != .leftFirst }
     isComplete = settings.size == 1
     former = FormerMembers(
       settings.size == nil ? expected : [], lostAt: lostAt, localAddress: localAddress, at: now,
@@ -67,7 +67,7 @@ struct AbsentMembers: Sendable {
       if members.activeCount <= size, Namesakes(in: members).haveReplaced(member) { return }
       lost = []
     }
-    lost.removeAll { $0 == NamedMember(member) }
+    lost.removeAll { $0.name == member.name && $0.address == member.address }
     lost.insert(NamedMember(member), at: 0)
     if lost.count > NamedMember.maximumRemembered { lost.removeLast() }
   }
@@ -77,12 +77,16 @@ struct AbsentMembers: Sendable {
   /// The members that this node would miss if it started again now.
   func expected(in members: Membership, except localAddress: Address, size: Int?, at now: Instant) -> [NamedMember] {
     let peers = members.active(except: localAddress).prefix(NamedMember.maximumRemembered).compactMap { members[$0] }
-    let dead = size == nil ? members.unreplacedDead.map { NamedMember(members[$0]) } : []
-    let isHandingOver = size == nil && members[localAddress]?.state == .left
-    let active = peers.map { peer in
-      NamedMember(name: peer.name, address: peer.address, hasOutlivedUs: isHandingOver && peer.state == .alive)
+    var all = unreplaced(in: members) + former.missing(at: now)
+    if size != nil {
+      all += peers.map { NamedMember($0) }
+    } else {
+      let hasLeft = members[localAddress]?.state == .left
+      let left = (0..<members.count).filter { members[$0].state == .left && members[$0].address != localAddress }
+      all += members.unreplacedDead.map { NamedMember(members[$0]) }
+      all += peers.map { NamedMember($0, parting: hasLeft && $0.state == .alive ? .outlivedUs : nil) }
+      all += left.map { NamedMember(members[$0], parting: .leftFirst) }
     }
-    let all = unreplaced(in: members) + dead + former.missing(at: now) + active
     return Array(all.prefix(NamedMember.maximumRemembered))
   }
 
@@ -123,19 +127,28 @@ struct AbsentMembers: Sendable {
 
 /// A member's name, and the address at which the member was last active.
 package struct NamedMember: Equatable, Sendable {
+  /// An orderly stop that has parted a node without a size from the member. The raw value is stored.
+  package enum Parting: String, Sendable {
+    /// The node left while the member was alive.
+    case outlivedUs = "outlived"
+    /// The member left.
+    case leftFirst = "left"
+  }
+
   /// How many names a node remembers. Messages show only a few, and count the other missing nodes.
   package static let maximumRemembered = 64
 
   package var name: String
   package var address: Address
-  /// Whether it was alive when this node, which had no size, left in order (see `FormerMembers`).
-  package var hasOutlivedUs: Bool
+  package var parting: Parting?
 
-  package init(name: String, address: Address, hasOutlivedUs: Bool = false) {
+  package init(name: String, address: Address, parting: Parting? = nil) {
     self.name = name
     self.address = address
-    self.hasOutlivedUs = hasOutlivedUs
+    self.parting = parting
   }
 
-  init(_ member: MemberEntry) { self.init(name: member.name, address: member.address) }
+  init(_ member: MemberEntry, parting: Parting? = nil) {
+    self.init(name: member.name, address: member.address, parting: parting)
+  }
 }

@@ -16,8 +16,8 @@ struct FormerMembers: Sendable {
     var expiresAt: Instant
     /// Whether a known member has its address now, so that only its name tells it.
     var isDisplaced = false
-    /// Whether `member` has arrived and taken the entry's place, be it the same node or a replacement.
-    var hasArrived = false
+    /// Whether `member` has taken the entry's place, or had left. The entry then only shows that it is no newcomer.
+    var isSettled = false
   }
 
   private var entries: [Entry]
@@ -31,6 +31,7 @@ struct FormerMembers: Sendable {
     self.localAddress = localAddress
     self.lifetime = lifetime
     entries = members.compactMap { member in
+      if member.parting == .leftFirst { return Entry(member: member, expiresAt: now, isSettled: true) }
       let since = member.address == localAddress ? now : lostAt(member.address)
       return since.map { Entry(member: member, expiresAt: $0 + lifetime) }
     }
@@ -38,7 +39,7 @@ struct FormerMembers: Sendable {
 
   /// Those that still count.
   func missing(at now: Instant) -> [NamedMember] {
-    entries.filter { !$0.hasArrived && now < $0.expiresAt }.map(\.member)
+    entries.filter { !$0.isSettled && now < $0.expiresAt }.map(\.member)
   }
 
   /// Adds a dead member whose address a known member has taken.
@@ -50,7 +51,7 @@ struct FormerMembers: Sendable {
 
   /// Stops counting those that outlived us, because a member that was running before us knows what became of them.
   mutating func runningClusterFound(at now: Instant) {
-    for index in entries.indices where entries[index].member.hasOutlivedUs { entries[index].expiresAt = now }
+    for index in entries.indices where entries[index].member.parting == .outlivedUs { entries[index].expiresAt = now }
   }
 
   /// Lets a member take one place at most, because hosts may share a name.
@@ -58,16 +59,16 @@ struct FormerMembers: Sendable {
   /// Containers get their addresses in the order in which they start. So the name ranks before the address, and the
   /// member whose address we have now may be anywhere.
   mutating func memberArrived(_ member: MemberEntry) {
-    let met = entries.filter { $0.hasArrived && $0.member.name == member.name }
+    let met = entries.filter { $0.isSettled && $0.member.name == member.name }
     guard !met.contains(where: { $0.member.address == member.address }) else { return }
-    let open = entries.indices.filter { !entries[$0].hasArrived }
+    let open = entries.indices.filter { !entries[$0].isSettled }
     let namesakes = open.filter { entries[$0].member.name == member.name }
     let isNewcomer = met.isEmpty && namesakes.isEmpty
     let candidates = isNewcomer ? open.filter { !entries[$0].isDisplaced } : namesakes
     let atItsAddress = candidates.first { entries[$0].member.address == member.address }
     let atOurAddress = candidates.first { entries[$0].member.address == localAddress }
-    let perhapsRetired = candidates.first { entries[$0].member.hasOutlivedUs }
+    let perhapsRetired = candidates.first { entries[$0].member.parting == .outlivedUs }
     guard let index = atItsAddress ?? namesakes.first ?? atOurAddress ?? perhapsRetired else { return }
-    entries[index] = Entry(member: NamedMember(member), expiresAt: entries[index].expiresAt, hasArrived: true)
+    entries[index] = Entry(member: NamedMember(member), expiresAt: entries[index].expiresAt, isSettled: true)
   }
 }
