@@ -150,6 +150,18 @@ struct CountWithoutSizeTests {
     #expect(missing == ["p2"])
   }
 
+  @Test mutating func `a dead member stays replaced if its replacement stops with us`() {
+    let successor = Peer(9, named: "p2").inNextIncarnation
+    crash(Peer(2))
+    fixture.join([successor])
+    fixture.receive(from: successor, rumours: [successor.record(.left)])
+    _ = fixture.handle(.leaveRequested)
+
+    restart(meeting: [Peer(1), successor].map(\.inNextIncarnation.nonAuthoritative))
+
+    #expect(missing == [])
+  }
+
   @Test mutating func `a node that is back at a dead member's address still misses it`() {
     crash(Peer(2))
     _ = fixture.handle(.leaveRequested)

@@ -83,7 +83,9 @@ struct AbsentMembers: Sendable {
     } else {
       let hasLeft = members[localAddress]?.state == .left
       let left = (0..<members.count).filter { members[$0].state == .left && members[$0].address != localAddress }
-      all += members.unreplacedDead.map { NamedMember(members[$0]) }
+      // When all nodes stop, a replacement may have left just before us.
+      let namesakes = Namesakes(in: members, includingLeft: true)
+      all += members.unreplacedDead.map { members[$0] }.filter { !namesakes.haveReplaced($0) }.map { NamedMember($0) }
       all += peers.map { NamedMember($0, parting: hasLeft && $0.state == .alive ? .outlivedUs : nil) }
       all += left.map { NamedMember(members[$0], parting: .leftFirst) }
     }

@@ -12,13 +12,15 @@ struct Namesakes {
   /// One entry for each tombstone, sorted by name. If a name occurs twice, only its first entry is filled in and read.
   private var entries: [Entry] = []
 
-  init(in members: Membership) {
+  /// - Parameter includingLeft: whether members that have left count as if they were still active.
+  init(in members: Membership, includingLeft: Bool = false) {
     guard members.tombstoneCount > 0 else { return }
     let indices = 0..<members.count
     let tombstoneNames = indices.filter { !members[$0].isActive }.map { members[$0].name }
     entries = tombstoneNames.sorted().map { Entry(name: $0) }
-    for memberIndex in indices where members[memberIndex].isActive {
+    for memberIndex in indices where members[memberIndex].state != .dead {
       let member = members[memberIndex]
+      guard member.isActive || includingLeft else { continue }
       guard let index = index(of: member.name) else { continue }
       entries[index].highestIncarnation = max(entries[index].highestIncarnation, member.incarnation)
       entries[index].earliestActiveSince = min(entries[index].earliestActiveSince, member.activeSince)
