@@ -10,7 +10,8 @@ struct StatusPoller: Sendable {
   struct Reply: Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
-    let nodeCount: NodeCount
+    /// Nil if it was withheld, as it always is from a node that members cannot reach at its address.
+    let nodeCount: NodeCount?
     let digest: UInt64
     let incarnation: UInt64
     /// When we sent the ping. The reply's age counts from then, because the ack may have waited in a socket.
@@ -18,14 +19,16 @@ struct StatusPoller: Sendable {
 
     /// How many nodes the cluster has according to this member.
     func total(_ context: Context) -> Int {
+      guard let nodeCount else { return 0 }
       // In a large cluster, some member has nearly always heard of a newcomer that we are still to ping.
       if context.isLarge, !nodeCount.isAnyMissing { return 0 }
       return nodeCount.total(beside: context.members.activeCount)
     }
 
-    /// Whether the member may count more nodes than are active only because one of us is a moment behind.
+    /// Whether we need the member's count again: it was withheld, or may be too high because one of us is behind.
     func isInDoubt(_ context: Context) -> Bool {
-      digest != context.members.digest && total(context) > context.members.activeCount
+      if nodeCount == nil { return context.settings.size == nil }
+      return digest != context.members.digest && total(context) > context.members.activeCount
     }
   }
 
@@ -89,11 +92,11 @@ struct StatusPoller: Sendable {
   /// Takes a member's ack. A member that has yet to verify us withholds some facts, and is asked again.
   mutating func ackReceived(_ message: Message, sentAt: Instant) {
     guard let index = round?.entries.index(of: message.sender.address) else { return }
-    guard let alarms = message.alarms, let nodeCount = message.nodeCount, !message.withholdsStamp else { return }
+    guard let alarms = message.alarms, !message.withholdsStamp else { return }
     // Acks may be reordered, so keep the reply to the latest ping.
     if let existing = round?.entries[index].reply, existing.sentAt > sentAt { return }
     round?.entries[index].reply = Reply(
-      stamp: message.stamp, alarms: alarms, nodeCount: nodeCount, digest: message.digest,
+      stamp: message.stamp, alarms: alarms, nodeCount: message.nodeCount, digest: message.digest,
       incarnation: message.sender.incarnation, sentAt: sentAt)
   }
 
