@@ -89,6 +89,31 @@ struct CountWithoutSizeTests {
     #expect(missing == [])
   }
 
+  @Test(arguments: [false, true])
+  mutating func `a member that is back at the address that it left is not missed at its last one`(hasDied: Bool) {
+    let moved = Peer(9, named: "p2").inNextIncarnation
+    fixture.silence(Peer(2))
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    fixture.advance(by: .seconds(1))
+    fixture.join([moved])
+    if hasDied { crash(moved) }
+
+    restart(meeting: [Peer(1), Peer(2).inNextIncarnation.inNextIncarnation])
+
+    #expect(missing == [])
+  }
+
+  @Test mutating func `a member that had left does not stand for a namesake that ran beside it`() {
+    fixture.join([Peer(3, named: "p2")])
+    fixture.advance(by: .seconds(5))
+    fixture.silence(Peer(2))
+    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+
+    restart(meeting: [Peer(1), Peer(2).inNextIncarnation])
+
+    #expect(missing == ["p2"])
+  }
+
   @Test mutating func `a restart does not prolong a dead member's hour`() {
     crash(Peer(2))
 
@@ -139,6 +164,16 @@ struct CountWithoutSizeTests {
 
     fixture.join([Peer(9)])
     #expect(missing == [])
+  }
+
+  @Test mutating func `a member that a whole run has missed did not outlive that run`() {
+    _ = fixture.handle(.leaveRequested)
+    restart(meeting: [Peer(1).nonAuthoritative])
+    _ = fixture.handle(.leaveRequested)
+
+    restart(meeting: [Peer(1)])
+
+    #expect(missing == ["p2"])
   }
 
   @Test mutating func `a member that stopped with us is no newcomer`() {
@@ -229,6 +264,33 @@ struct CountWithoutSizeTests {
     #expect(missing == [])
   }
 
+  @Test mutating func `two members that swap their addresses again and again are not missed`() {
+    var peers = [Peer(1), Peer(2)]
+    for round: UInt64 in 1...3 {
+      for peer in peers { crash(peer) }
+      peers = peers.map(\.inNextIncarnation)
+      for index in peers.indices { peers[index].cookie = round }
+      (peers[0].name, peers[1].name) = (peers[1].name, peers[0].name)
+      fixture.join(peers)
+
+      #expect(missing == [])
+    }
+  }
+
+  @Test mutating func `a dead member counts after a restart, even if another has left from its address`() {
+    let guest = Peer(2, named: "p1").inNextIncarnation.withUnknownCookie
+    crash(Peer(2))
+    fixture.silence(Peer(1))
+    fixture.receive(from: Peer(1), rumours: [Peer(1).record(.left)])
+    fixture.join([guest])
+    fixture.silence(guest)
+    fixture.receive(from: guest, rumours: [guest.record(.left)])
+
+    restart(meeting: [Peer(1).inNextIncarnation])
+
+    #expect(missing == ["p2"])
+  }
+
   // MARK: The members' counts
 
   @Test mutating func `an ack counts the dead, but not what others count`() {
@@ -312,6 +374,38 @@ struct CountWithoutSizeTests {
     #expect(early.receipts.isEmpty)
     #expect(later.receiptOutcomes == [.copied])
     #expect(polledCount == 3)
+  }
+
+  @Test mutating func `a status waits for a count that was withheld`() {
+    fixture = NodeFixture()
+    fixture.join([Peer(1).counting(nil), Peer(2)])
+    _ = fixture.handle(.statusRequested)
+    fixture.advance(by: .milliseconds(50))
+
+    fixture.responding[0].nodeCount = NodeCount(active: 3, missing: 1)
+    fixture.advance(by: .seconds(3))
+
+    #expect(polledCount == 4)
+  }
+
+  @Test mutating func `a member that keeps withholding its count is not unheard`() {
+    fixture = NodeFixture()
+    fixture.join([Peer(1).counting(nil), Peer(2)])
+
+    _ = fixture.handle(.statusRequested)
+    fixture.advance(by: .seconds(3))
+
+    let status = fixture.node.polledStatus(of: fixture.node.stamp, at: fixture.now)
+    #expect(status.members.first { $0.name == "p1" }?.convergence == .current)
+  }
+
+  @Test mutating func `a node stops stating a member of its last run when the hour is over`() {
+    restart(meeting: [Peer(1).inNextIncarnation])
+    #expect(statedCount(to: Peer(1).inNextIncarnation) == NodeCount(active: 2, missing: 1))
+
+    fixture.advance(by: .seconds(3600))
+
+    #expect(statedCount(to: Peer(1).inNextIncarnation) == NodeCount(active: 2, missing: 0))
   }
 
   @Test mutating func `a member's next process must state its own count`() throws {

@@ -21,7 +21,7 @@ struct AbsentMembers: Sendable {
   init(
     expected: [NamedMember], lostAt: (Address) -> Instant?, localAddress: Address, at now: Instant, _ settings: Settings
   ) {
-    lost = settings.size == nil ? [] : expected.filter { $0.parting != .leftFirst }
+    lost = settings.size == nil ? [] : expected
     isComplete = settings.size == 1
     former = FormerMembers(
       settings.size == nil ? expected : [], lostAt: lostAt, localAddress: localAddress, at: now,
@@ -68,7 +68,8 @@ struct AbsentMembers: Sendable {
       lost = []
     }
     lost.removeAll { $0.name == member.name && $0.address == member.address }
-    lost.insert(NamedMember(member), at: 0)
+    // The next run may have no size, and must then not count a member that has left.
+    lost.insert(NamedMember(member, parting: member.state == .left ? .leftFirst : nil), at: 0)
     if lost.count > NamedMember.maximumRemembered { lost.removeLast() }
   }
 
@@ -82,14 +83,23 @@ struct AbsentMembers: Sendable {
       all += peers.map { NamedMember($0) }
     } else {
       let hasLeft = members[localAddress]?.state == .left
-      let left = (0..<members.count).filter { members[$0].state == .left && members[$0].address != localAddress }
       // When all nodes stop, a replacement may have left just before us.
       let namesakes = Namesakes(in: members, includingLeft: true)
       all += members.unreplacedDead.map { members[$0] }.filter { !namesakes.haveReplaced($0) }.map { NamedMember($0) }
       all += peers.map { NamedMember($0, parting: hasLeft && $0.state == .alive ? .outlivedUs : nil) }
-      all += left.map { NamedMember(members[$0], parting: .leftFirst) }
+      all += Self.departed(from: members, except: localAddress).map { NamedMember($0, parting: .leftFirst) }
     }
     return Array(all.prefix(NamedMember.maximumRemembered))
+  }
+
+  /// The members that have left, and have not run at another address since.
+  private static func departed(from members: Membership, except localAddress: Address) -> [MemberEntry] {
+    let indices = 0..<members.count
+    let left = indices.filter { members[$0].state == .left && members[$0].address != localAddress }
+    return left.prefix(NamedMember.maximumRemembered).map { members[$0] }.filter { member in
+      let later = indices.lazy.filter { members[$0].activeSince > member.lifespan.end }
+      return !later.contains { members[$0].name == member.name && members[$0].address != member.address }
+    }
   }
 
   /// How many nodes a cluster without a size lacks. That takes a search of the list only if it has tombstones.
@@ -129,7 +139,7 @@ struct AbsentMembers: Sendable {
 
 /// A member's name, and the address at which the member was last active.
 package struct NamedMember: Equatable, Sendable {
-  /// An orderly stop that has parted a node without a size from the member. The raw value is stored.
+  /// An orderly stop that has parted a node from the member. It matters only without a size. The raw value is stored.
   package enum Parting: String, Sendable {
     /// The node left while the member was alive.
     case outlivedUs = "outlived"

@@ -24,27 +24,29 @@ struct FormerMembers: Sendable {
   private let localAddress: Address
   private let lifetime: Duration
 
-  /// - Parameter lostAt: when the member at another address than ours was lost; nil if it has left, or is forgotten.
+  /// - Parameter lostAt: when the member at an address was lost; nil if another has had that address since. Its
+  ///   lifetime then begins anew.
   init(
     _ members: [NamedMember], lostAt: (Address) -> Instant?, localAddress: Address, at now: Instant, lifetime: Duration
   ) {
     self.localAddress = localAddress
     self.lifetime = lifetime
-    entries = members.compactMap { member in
+    entries = members.map { member in
       if member.parting == .leftFirst { return Entry(member: member, expiresAt: now, isSettled: true) }
-      let since = member.address == localAddress ? now : lostAt(member.address)
-      return since.map { Entry(member: member, expiresAt: $0 + lifetime) }
+      return Entry(member: member, expiresAt: (lostAt(member.address) ?? now) + lifetime)
     }
   }
 
-  /// Those that still count.
+  /// Those that still count. They have no `parting`, so the next run does not take them for having outlived this one.
   func missing(at now: Instant) -> [NamedMember] {
-    entries.filter { !$0.isSettled && now < $0.expiresAt }.map(\.member)
+    entries.filter { !$0.isSettled && now < $0.expiresAt }.map { entry in
+      NamedMember(name: entry.member.name, address: entry.member.address)
+    }
   }
 
   /// Adds a dead member whose address a known member has taken.
   mutating func add(displaced member: NamedMember, at now: Instant) {
-    entries.removeAll { $0.expiresAt <= now }
+    entries.removeAll { $0.expiresAt <= now || ($0.isSettled && $0.member.name == member.name) }
     guard entries.count < NamedMember.maximumRemembered else { return }
     entries.append(Entry(member: member, expiresAt: now + lifetime, isDisplaced: true))
   }
@@ -54,17 +56,17 @@ struct FormerMembers: Sendable {
     for index in entries.indices where entries[index].member.parting == .outlivedUs { entries[index].expiresAt = now }
   }
 
-  /// Lets a member take one place at most, because hosts may share a name.
+  /// Stops counting the one member whose place this one takes. It takes one at most, because hosts may share a name.
   ///
-  /// Containers get their addresses in the order in which they start. So the name ranks before the address, and the
-  /// member whose address we have now may be anywhere.
+  /// A known name takes only a namesake's place, because containers get their addresses in the order in which they
+  /// start. A newcomer replaces the member at its address, or else the one at ours, or else one that outlived us.
   mutating func memberArrived(_ member: MemberEntry) {
-    let met = entries.filter { $0.isSettled && $0.member.name == member.name }
-    guard !met.contains(where: { $0.member.address == member.address }) else { return }
-    let open = entries.indices.filter { !entries[$0].isSettled }
-    let namesakes = open.filter { entries[$0].member.name == member.name }
-    let isNewcomer = met.isEmpty && namesakes.isEmpty
-    let candidates = isNewcomer ? open.filter { !entries[$0].isDisplaced } : namesakes
+    let settledNamesakes = entries.filter { $0.isSettled && $0.member.name == member.name }
+    guard !settledNamesakes.contains(where: { $0.member.address == member.address }) else { return }
+    let vacant = entries.indices.filter { !entries[$0].isSettled }
+    let namesakes = vacant.filter { entries[$0].member.name == member.name }
+    let isNewcomer = settledNamesakes.isEmpty && namesakes.isEmpty
+    let candidates = isNewcomer ? vacant.filter { !entries[$0].isDisplaced } : namesakes
     let atItsAddress = candidates.first { entries[$0].member.address == member.address }
     let atOurAddress = candidates.first { entries[$0].member.address == localAddress }
     let perhapsRetired = candidates.first { entries[$0].member.parting == .outlivedUs }
