@@ -8,7 +8,7 @@
 package struct NodeCount: Equatable, Sendable {
   /// What a member states that has a size, or runs 0.1.0.
   package static var unstated: NodeCount { NodeCount(rawValue: 0) }
-  /// The highest bit. The others hold the total, for which they have three times the room that members need.
+  /// The highest bit. The others hold a total of up to 32,767, and a cluster has at most 10,000 members.
   private static let missingFlag: UInt16 = 0x8000
 
   package let rawValue: UInt16

@@ -1,5 +1,5 @@
-// Keeps the `NodeCount` for this node's acks. It spares a long member list most searches for missing members: one after
-// each change would take quadratic time when a partition heals.
+// Keeps the `NodeCount` for this node's acks. A long member list is searched for missing members only once a second,
+// because a search after each change would take quadratic time when a partition heals.
 
 struct NodeCounter: Sendable {
   private(set) var count = NodeCount.unstated

@@ -12,9 +12,9 @@ struct NodeTotal {
   private let usesMembersCounts: Bool
 
   /// - Parameters:
-  ///   - isWanted: whether a client waits for all. Otherwise the total only goes into receipts.
+  ///   - waitsForAll: whether a client does. Otherwise the total only goes into receipts.
   ///   - isCutOff: whether the node knows of others that it does not reach.
-  init(isWanted: Bool, absent: AbsentMembers, isCutOff: Bool, _ context: Context) {
+  init(waitsForAll: Bool, absent: AbsentMembers, isCutOff: Bool, _ context: Context) {
     let members = context.members
     // A node that leaves is no longer active, but its own copy still counts.
     activeCount = members.activeCount + (context.isActive(context.localAddress) ? 0 : 1)
@@ -24,7 +24,7 @@ struct NodeTotal {
       // A node that is cut off lacks at least one, such as a seed that it has never met.
       ownCount = activeCount + max(absent.missingCount(in: members, at: context.time), isCutOff ? 1 : 0)
     }
-    usesMembersCounts = isWanted && context.settings.size == nil
+    usesMembersCounts = waitsForAll && context.settings.size == nil
     count = ownCount
     guard usesMembersCounts else { return }
     for index in 0..<members.count where members[index].isActive { count = max(count, total(by: members[index])) }
