@@ -100,7 +100,7 @@ struct IdentityKeeper: Sendable {
     // Many clusters have no identity, so this link must admit no other sender. Waiting for our seed would gain nothing,
     // because the link would admit this one afterwards too.
     case _ where message.provenance == Provenance(): return .admit
-    case .known where awaitsSeed && message.isWritten: return .ignore
+    case .known where awaitsSeed && message.isWritten && ours.generation == 0: return .ignore
     case .expected, .known:
       linked = message.provenance
       return .admit

@@ -66,6 +66,16 @@ struct ReusedAddressTests {
     #expect(fixture.receivePing(from: peer).sent(.ack).isEmpty != waits)
   }
 
+  @Test func `a written node that waits for its seed keeps a member that gains an identity`() throws {
+    var fixture = try NodeFixture.joining(restored: .earlierWrite).fixture
+    let member = Peer(2).holding(.earlierWrite)
+    fixture.join([member])
+
+    fixture.receivePing(from: member.withIdentity(60))
+
+    #expect(fixture.statedIdentity == 60)
+  }
+
   @Test func `a node whose seed is silent goes on waiting for it`() throws {
     var fixture = try Self.withSilentSeed()
 
