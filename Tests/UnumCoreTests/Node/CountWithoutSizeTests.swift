@@ -89,25 +89,14 @@ struct CountWithoutSizeTests {
     #expect(missing == [])
   }
 
-  @Test(arguments: [false, true])
-  mutating func `a member that is back at the address that it left is not missed at its last one`(hasDied: Bool) {
-    let moved = Peer(9, named: "p2").inNextIncarnation
-    fixture.silence(Peer(2))
-    fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
-    fixture.advance(by: .seconds(1))
-    fixture.join([moved])
-    if hasDied { crash(moved) }
-
-    restart(meeting: [Peer(1), Peer(2).inNextIncarnation.inNextIncarnation])
-
-    #expect(missing == [])
-  }
-
-  @Test mutating func `a member that had left does not stand for a namesake that ran beside it`() {
-    fixture.join([Peer(3, named: "p2")])
+  @Test mutating func `a member that had left does not stand for a namesake that has restarted since`() {
+    let twin = Peer(3, named: "p2")
+    fixture.join([twin])
     fixture.advance(by: .seconds(5))
     fixture.silence(Peer(2))
     fixture.receive(from: Peer(2), rumours: [Peer(2).record(.left)])
+    crash(twin)
+    fixture.join([twin.inNextIncarnation.withUnknownCookie])
 
     restart(meeting: [Peer(1), Peer(2).inNextIncarnation])
 
@@ -174,6 +163,16 @@ struct CountWithoutSizeTests {
     restart(meeting: [Peer(1)])
 
     #expect(missing == ["p2"])
+  }
+
+  @Test mutating func `after a run that has met nobody, the running cluster still answers for them`() {
+    _ = fixture.handle(.leaveRequested)
+    restart(meeting: [])
+    _ = fixture.handle(.leaveRequested)
+
+    restart(meeting: [Peer(1)])
+
+    #expect(missing == [])
   }
 
   @Test mutating func `a member that stopped with us is no newcomer`() {

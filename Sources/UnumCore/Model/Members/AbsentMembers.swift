@@ -83,23 +83,14 @@ struct AbsentMembers: Sendable {
       all += peers.map { NamedMember($0) }
     } else {
       let hasLeft = members[localAddress]?.state == .left
+      let left = (0..<members.count).filter { members[$0].state == .left && members[$0].address != localAddress }
       // When all nodes stop, a replacement may have left just before us.
       let namesakes = Namesakes(in: members, includingLeft: true)
       all += members.unreplacedDead.map { members[$0] }.filter { !namesakes.haveReplaced($0) }.map { NamedMember($0) }
       all += peers.map { NamedMember($0, parting: hasLeft && $0.state == .alive ? .outlivedUs : nil) }
-      all += Self.departed(from: members, except: localAddress).map { NamedMember($0, parting: .leftFirst) }
+      all += left.map { NamedMember(members[$0], parting: .leftFirst) }
     }
     return Array(all.prefix(NamedMember.maximumRemembered))
-  }
-
-  /// The members that have left, and have not run at another address since.
-  private static func departed(from members: Membership, except localAddress: Address) -> [MemberEntry] {
-    let indices = 0..<members.count
-    let left = indices.filter { members[$0].state == .left && members[$0].address != localAddress }
-    return left.prefix(NamedMember.maximumRemembered).map { members[$0] }.filter { member in
-      let later = indices.lazy.filter { members[$0].activeSince > member.lifespan.end }
-      return !later.contains { members[$0].name == member.name && members[$0].address != member.address }
-    }
   }
 
   /// How many nodes a cluster without a size lacks. That takes a search of the list only if it has tombstones.

@@ -21,6 +21,7 @@ struct FormerMembers: Sendable {
   }
 
   private var entries: [Entry]
+  private var hasMetMember = false
   private let localAddress: Address
   private let lifetime: Duration
 
@@ -37,11 +38,11 @@ struct FormerMembers: Sendable {
     }
   }
 
-  /// Those that still count. They have no `parting`, so the next run does not take them for having outlived this one.
+  /// Those that still count. Once we have met a member, they have no `parting`: the cluster that the next run finds may
+  /// know of them only through us.
   func missing(at now: Instant) -> [NamedMember] {
-    entries.filter { !$0.isSettled && now < $0.expiresAt }.map { entry in
-      NamedMember(name: entry.member.name, address: entry.member.address)
-    }
+    let members = entries.filter { !$0.isSettled && now < $0.expiresAt }.map(\.member)
+    return hasMetMember ? members.map { NamedMember(name: $0.name, address: $0.address) } : members
   }
 
   /// Adds a dead member whose address a known member has taken.
@@ -61,6 +62,7 @@ struct FormerMembers: Sendable {
   /// A known name takes only a namesake's place, because containers get their addresses in the order in which they
   /// start. A newcomer replaces the member at its address, or else the one at ours, or else one that outlived us.
   mutating func memberArrived(_ member: MemberEntry) {
+    hasMetMember = true
     let settledNamesakes = entries.filter { $0.isSettled && $0.member.name == member.name }
     guard !settledNamesakes.contains(where: { $0.member.address == member.address }) else { return }
     let vacant = entries.indices.filter { !entries[$0].isSettled }
