@@ -119,7 +119,10 @@ extension ClusterClient {
         if let event { results[event.index] = event.result }
         let elapsed = ContinuousClock.now - startedAt
         let isInTime = elapsed < ClusterEvidence.timeout
-        chosen = results.map { ClusterEvidence(try? $0?.get(), isAwaited: $0 == nil && isInTime) }.chosenCluster
+        let evidence = zip(results, nodes).map { result, node in
+          ClusterEvidence(try? result?.get(), at: node, isAwaited: result == nil && isInTime)
+        }
+        chosen = evidence.chosenCluster
         if !results.contains(nil) { break }
         if chosen != nil, elapsed >= Self.laterAddressTimeout { break }
       }

@@ -6,7 +6,8 @@
 
 /// What one address has shown about the cluster.
 enum ClusterEvidence {
-  case cluster(String)
+  /// `address` is the given one, which may be a name with several IP addresses.
+  case cluster(String, address: String)
   /// The address may still answer in time.
   case awaited
   /// The address has failed without a node's response, or has been silent for ``timeout``.
@@ -15,9 +16,9 @@ enum ClusterEvidence {
   /// How long a silent address keeps its precedence over later ones.
   static let timeout = EndpointResolver.precedenceTimeout
 
-  init(_ head: NodeHeaders?, isAwaited: Bool) {
+  init(_ head: NodeHeaders?, at node: Endpoint, isAwaited: Bool) {
     if let head {
-      self = .cluster(head.cluster)
+      self = .cluster(head.cluster, address: node.given)
     } else {
       self = isAwaited ? .awaited : .nothing
     }
@@ -29,7 +30,7 @@ extension [ClusterEvidence] {
   var chosenCluster: String? {
     for evidence in self {
       switch evidence {
-      case .cluster(let name): return name
+      case .cluster(let name, _): return name
       case .awaited: return nil
       case .nothing: continue
       }
