@@ -43,6 +43,7 @@ public final class UnumNode: Service {
   private let nearby: NearbyAddresses
   private let phase = NIOLockedValueBox(Phase.new)
   private let alarmSources = NIOLockedValueBox<[AlarmSource]>([])
+  private let watchSources = NIOLockedValueBox<[@Sendable () -> [Stamp?]]>([])
 
   /// Makes a node, without any I/O.
   /// - Parameters:
@@ -106,8 +107,9 @@ public final class UnumNode: Service {
   /// Begins to join. `http` is where the node serves HTTP. `openFiles` is the limit for the node and its server.
   package func begin(http: Address?, openFiles: Int) {
     guard let agent = openAgent else { return }
-    agent.begin(http: http, openFiles: openFiles)
+    agent.begin(http: http, openFiles: openFiles, watches: appliedStamps)
     phase.withLockedValue { $0 = .running(agent) }
+    watchesChanged()
     // Wake the tasks that wait for the start.
     published.change(.readiness)
     published.change(.members) { $0.memberChanges += 1 }
@@ -272,6 +274,24 @@ extension UnumNode {
 
   /// Adds a source of ``alarms``. The node retains the source, so the source should not retain the node.
   package func addAlarmSource(_ source: @escaping AlarmSource) { alarmSources.withLockedValue { $0.append(source) } }
+
+  /// Adds a source of the stamps that expected watches have applied (see `Event.watchesChanged`). It should not retain
+  /// the node either.
+  package func addWatchSource(_ source: @escaping @Sendable () -> [Stamp?]) {
+    watchSources.withLockedValue { $0.append(source) }
+    watchesChanged()
+  }
+
+  /// Makes the node ask its watch sources again. That happens later, so the caller may hold their locks.
+  package func watchesChanged() {
+    guard let agent else { return }
+    loop.execute { [self] in agent.handle(.watchesChanged(appliedStamps)) }
+  }
+
+  private var appliedStamps: [Stamp?] { watchSources.withLockedValue { $0 }.flatMap { $0() } }
+
+  /// The cluster's clock, or with voters the node's own, in microseconds since 1970; nil if it is unknown.
+  package var clusterTime: UInt64? { agent?.read { $0.node?.clusterTime(at: .system) } }
 
   /// Whether routes without tokens serve a client at this address, which is nil if it is unknown.
   package func isNearby(_ address: Address?) -> Bool {

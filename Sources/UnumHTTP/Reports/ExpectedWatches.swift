@@ -1,4 +1,4 @@
-// Which of the watches that the operator expects are running.
+// Which of the watches that the operator expects are running, and which stamps they have applied.
 //
 // An open stream does not prove that, because the kernel of a hung or paused process keeps acknowledging our bytes. So
 // a watch may promise heartbeats, and then counts only while they arrive. Opening a stream is no heartbeat: a watch
@@ -15,6 +15,21 @@ struct ExpectedWatches {
     let promisesHeartbeats: Bool
   }
 
+  /// What a heartbeat says about its watch's progress.
+  enum Progress {
+    /// The watch does not say, so nobody waits for it.
+    case unstated
+    /// Nil if the watch has applied no stamp.
+    case applied(Stamp?)
+
+    /// Reads the header `Unum-Applied`.
+    init?(text: String) {
+      let stamp = Stamp(text: text)
+      guard stamp != nil || text == "none" else { return nil }
+      self = .applied(stamp)
+    }
+  }
+
   /// How long a heartbeat counts. Watches send one every 15 s, so a late or lost one raises no alarm. With a longer
   /// time, the alarm about a hung watch would take more than a minute.
   private static let heartbeatLifetime: Duration = .seconds(45)
@@ -23,18 +38,45 @@ struct ExpectedWatches {
   /// The open streams with expected names, by slot.
   private var streams: [Int: Stream] = [:]
   /// By name. Only expected names are recorded, so that clients cannot make this grow.
-  private var lastHeartbeats: [String: Instant] = [:]
+  private var lastHeartbeats: [String: (time: Instant, progress: Progress)] = [:]
+  /// Is called when `appliedStamps` may have changed.
+  private let onChange: @Sendable () -> Void
 
-  init(names: Set<String>) { self.names = names }
-
-  mutating func streamOpened(_ stream: Stream, inSlot number: Int) {
-    if names.contains(stream.name) { streams[number] = stream }
+  init(names: Set<String>, onChange: @escaping @Sendable () -> Void = {}) {
+    self.names = names
+    self.onChange = onChange
   }
 
-  mutating func streamEnded(inSlot number: Int) { streams[number] = nil }
+  mutating func streamOpened(_ stream: Stream, inSlot number: Int) {
+    guard names.contains(stream.name) else { return }
+    streams[number] = stream
+    onChange()
+  }
 
-  mutating func heartbeatReceived(from name: String, at now: Instant) {
-    if names.contains(name) { lastHeartbeats[name] = now }
+  mutating func streamEnded(inSlot number: Int) {
+    if streams.removeValue(forKey: number) != nil { onChange() }
+  }
+
+  mutating func heartbeatReceived(from name: String, saying progress: Progress, at now: Instant) {
+    guard names.contains(name) else { return }
+    lastHeartbeats[name] = (now, progress)
+    onChange()
+  }
+
+  /// For each watch that writes wait for, the stamp that it has applied; nil if it has none, or is not connected.
+  var appliedStamps: [Stamp?] {
+    names.flatMap { name -> [Stamp?] in
+      guard case .applied(let stamp) = progress(of: name) else { return [] }
+      return [stamp]
+    }
+  }
+
+  private func progress(of name: String) -> Progress {
+    let open = streams.values.filter { $0.name == name }
+    if open.isEmpty { return .applied(nil) }
+    // A plain stream under the same name, such as somebody's curl, must not hide a watch that hangs.
+    guard open.contains(where: \.promisesHeartbeats) else { return .unstated }
+    return lastHeartbeats[name]?.progress ?? .applied(nil)
   }
 
   /// The alarm about the watches that are not connected, or that hang.
@@ -55,6 +97,6 @@ struct ExpectedWatches {
   private func isRunning(_ stream: Stream, at now: Instant) -> Bool {
     guard stream.promisesHeartbeats else { return true }
     guard let lastHeartbeat = lastHeartbeats[stream.name] else { return false }
-    return now < lastHeartbeat + Self.heartbeatLifetime
+    return now < lastHeartbeat.time + Self.heartbeatLifetime
   }
 }

@@ -89,10 +89,10 @@ final class WatcherRegistry: Sendable {
   private let kind: Kind
   private let state: NIOLockedValueBox<State>
 
-  init(of kind: Kind, limit: Int, share: Int, expecting expectedNames: Set<String> = []) {
+  init(of kind: Kind, limit: Int, share: Int, expecting expected: ExpectedWatches = ExpectedWatches(names: [])) {
     self.kind = kind
     self.limit = limit
-    state = NIOLockedValueBox(State(share: share, expected: ExpectedWatches(names: expectedNames)))
+    state = NIOLockedValueBox(State(share: share, expected: expected))
   }
 
   var count: Int { state.withLockedValue { $0.entries.count } }
@@ -110,8 +110,10 @@ final class WatcherRegistry: Sendable {
     state.withLockedValue { $0.expected.alarm(of: nodeName, at: .sinceBoot) }
   }
 
-  func heartbeatReceived(from name: String) {
-    state.withLockedValue { $0.expected.heartbeatReceived(from: name, at: .sinceBoot) }
+  var appliedStamps: [Stamp?] { state.withLockedValue { $0.expected.appliedStamps } }
+
+  func heartbeatReceived(from name: String, saying progress: ExpectedWatches.Progress) {
+    state.withLockedValue { $0.expected.heartbeatReceived(from: name, saying: progress, at: .sinceBoot) }
   }
 
   /// Takes a slot, evicting another client if need be, or throws `overloaded`.

@@ -158,6 +158,15 @@ final class RouteRequest: Sendable {
     return value
   }
 
+  /// Parses a header as `parameter` does a parameter.
+  func header<Value>(_ name: String, is expected: String, _ read: (String) -> Value?) throws(RouteError) -> Value? {
+    guard let text = fields[name] else { return nil }
+    guard let value = read(text) else {
+      throw .badRequest("invalid header \(name): \(quoted(text))", remedy: "Expected \(expected)")
+    }
+    return value
+  }
+
   func stamp(_ name: String) throws(RouteError) -> Stamp? {
     try parameter(name, is: "<generation>.<value>, as in the ETag of a response") { Stamp(text: $0) }
   }

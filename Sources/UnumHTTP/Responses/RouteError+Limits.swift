@@ -20,6 +20,9 @@ extension RouteError {
   static let stopped = RouteError(.notReady, "this node is stopping", remedy: "Ask another node")
   static let stalled = RouteError(
     .stalled, "this node has stalled since the connection was opened", remedy: "Send the write again")
+  static let late = RouteError(
+    .stalled, "by its header Unum-Sent, the write was sent over a second ago",
+    remedy: "If you still want it, send it again without that header")
   static let otherProtocol = RouteError(
     .otherProtocol, "this server speaks only HTTP/1.1 and HTTP/1.0, in lines that end in CR and LF")
 

@@ -105,6 +105,7 @@ struct Invariants {
   mutating func clockChanged(to clock: HostClock) {
     history.allowDrift(of: clock)
     order.clockChanged(to: clock)
+    earlyEnds.clockChanged(to: clock)
   }
 
   /// Records that a host has a new disk, which owes nothing that the old one had promised.
@@ -200,7 +201,7 @@ struct Invariants {
     let isVoter = processes[host].votingDisk != nil
     if !isVoter { disks[host].check(step, &findings) }
     processes[host].results.check(step, &history, &findings)
-    if voting == nil { earlyEnds.check(step, &history, &findings) }
+    if voting == nil { earlyEnds.check(step, knowsAge: node.knowsAge, &history, &findings) }
     processes[host].countdown.check(step, node, &findings)
     processes[host].stamps.check(step, released: released, &history, &findings)
     processes[host].transit.record(step)

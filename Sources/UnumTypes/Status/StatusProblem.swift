@@ -15,6 +15,8 @@ public struct StatusProblem: Codable, Equatable, Sendable, CustomStringConvertib
     case missing
     /// Active members hold an older value.
     case behind
+    /// Active members hold the value, but a watch that they expect has not applied it.
+    case notApplied = "not_applied"
     /// Active members have not said what they hold.
     case unheard
     /// Active members state different cluster sizes.
@@ -58,6 +60,7 @@ extension StatusProblem {
     /// `sizeSetting` is what messages call that setting; nil if an alarm may know a better remedy.
     case missing(from: ClusterStatus, sizeSetting: String?)
     case behind([String])
+    case notApplied([String])
     case unheard([String], reporter: String)
     case sizesDiffer(namesBySize: [Int: [String]])
 
@@ -87,6 +90,9 @@ extension StatusProblem {
       let remedy = sizeSetting.map(status.remedyForMissingNodes)
       self.init(.missing, status.missingNodes.names, status.causeOfMissingNodes(list: list), remedy: remedy)
     case .behind(let nodes): self.init(.behind, nodes, "The value has not reached \(list(nodes))")
+    case .notApplied(let nodes):
+      let cause = "An expected watch on \(list(nodes)) has not applied the value"
+      self.init(.notApplied, nodes, cause, remedy: "If that lasts, read the watch's log")
     case .unheard(let nodes, let reporter):
       let cause = "\(list(nodes)) did not answer \(name(reporter))"
       self.init(.unheard, nodes, cause, remedy: "If that lasts, let UDP pass between them")

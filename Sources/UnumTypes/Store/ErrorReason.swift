@@ -45,7 +45,8 @@
   case tooSlow = "too_slow"
   /// The node is behind the stamp in `seen=`.
   case behind
-  /// The connection is older than a stall of the node, so its client may have given up.
+  /// The write was long on its way, or its connection is older than a stall of the node. So its client may have given
+  /// up.
   case stalled
 
   /// See ``StoreError/Code/noSize``.

@@ -6,7 +6,8 @@
   /// be stated.
   case majority
   /// As many members as the cluster's stated size. If more are active, all active members. Without a size, the active
-  /// members and the dead ones that were not replaced.
+  /// members and the dead ones that were not replaced. A member that expects watches counts once they have applied the
+  /// write.
   case all
   /// This many members. For 1 or less, the node itself is enough.
   case count(Int)
@@ -55,6 +56,8 @@ public struct Receipt: Equatable, Sendable {
   package var isSuperseded: Bool?
   /// The members in `behind` that report a failed disk. It serves the node's message, and is not encoded.
   package var unableToStore: [String] = []
+  /// The members in `behind` that wait only for an expected watch. It is not encoded either.
+  package var withWatchBehind: [String] = []
 
   /// What became of a write.
   package enum Outcome: Equatable, Sendable {

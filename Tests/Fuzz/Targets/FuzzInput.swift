@@ -157,6 +157,10 @@ struct FuzzInput {
       // Nothing may follow withheld alarms.
       message.nodeCount = message.alarms == nil ? nil : NodeCount(rawValue: UInt16(message.digest >> 48))
     }
+    if message.digest & 32 != 0 {
+      let mayStateProgress = message.body == .ack && message.alarms != nil && message.nodeCount != nil
+      message.watches = mayStateProgress ? WatchProgress(nextGeneration: message.digest >> 8) : .unconfirmed
+    }
     if message.body.kind == .ping { message.wantsStoredCopy = bits.isSet(5) }
     var room = Wire.maximumPlainSize - Wire.size(of: message)
     for _ in 0..<below(24) {

@@ -75,7 +75,8 @@ struct NodeRules {
       pendingClientRequests.insert(request)
     case .leaveRequested: isAskedToLeave = true
     case .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered, .connectionEnded, .dialCompleted,
-      .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed, .moved, .drainRequested:
+      .copiesUnwanted, .statusRequested, .alarmsChanged, .watchesChanged, .stored, .storeFailed, .moved,
+      .drainRequested:
       break
     }
   }
@@ -200,7 +201,7 @@ extension Event {
     case .received(let bytes, _): bytes.count / Self.recordSizeFloor
     case .resolved(_, let addresses, _): addresses.count
     case .timePassed, .datagramDropped, .writeRequested, .notified, .notifyDelivered, .connectionEnded, .dialCompleted,
-      .drainRequested, .leaveRequested, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored,
+      .drainRequested, .leaveRequested, .copiesUnwanted, .statusRequested, .alarmsChanged, .watchesChanged, .stored,
       .storeFailed, .moved, .readRequested:
       0
     }

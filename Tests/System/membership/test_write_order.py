@@ -10,6 +10,7 @@ import time
 import pytest
 
 from unum_harness import alarms
+from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.stamp import generation_at
 from unum_harness.tools.clock import AdjustableClock
 from unum_harness.waiting import until
@@ -58,6 +59,41 @@ def restart_with_clock(nodes, node, wall):
 def await_outvoted(node):
     """Waits until the node goes by the clocks of the others, and returns the detail of its alarm."""
     return alarms.await_raised(node, "clock_wrong")
+
+
+# Writes that are late
+
+
+@pytest.mark.parametrize("options", [[], ["--voters", "a"]], ids=["without voters", "a voter"])
+def test_a_write_that_was_sent_over_a_second_ago_is_refused(start, options):
+    node = start("--initial", 0, *options, name="a", disk=True).await_writable()
+    before = node.stamp()
+
+    def send(age):
+        return node.ask("POST /set/1", f"Unum-Sent: {generation_at(time.time() - age)}", ACCEPT_JSON)
+
+    assert send(age=1.1).problem == Problem(503, "stalled")
+    assert node.ask("POST /set/1", "Unum-Sent: today", ACCEPT_JSON).problem == Problem(400, "bad_request")
+    assert node.stamp() == before
+    assert send(age=-HOUR).status == 200
+    until(lambda: send(age=0.5).status == 200)
+
+
+def test_a_write_that_has_waited_for_its_node_undoes_no_later_one(network, nodes):
+    one, two, starting = nodes
+    starting.stop()
+    network.partition([one, two], [starting])
+    starting.start()
+    waiting = starting.connect().send("POST /set/1")
+    # The node has read that write once it has answered a later request.
+    starting.ask("GET /livez")
+
+    later = write(one, 0)
+    network.heal()
+
+    waiting.response()
+    await_stamp(nodes, later)
+    assert reported_losses(nodes) == 0
 
 
 # Right clocks

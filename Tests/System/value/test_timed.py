@@ -17,6 +17,7 @@ from unum_harness.client import ACCEPT_JSON, Problem
 from unum_harness.cluster import is_formed
 from unum_harness.commands import ExitStatus, assert_fails, run, unum
 from unum_harness.stamp import Stamp, Timer
+from unum_harness.tools.clock import AdjustableClock
 from unum_harness.waiting import until
 
 SECOND_MS = 1000
@@ -341,6 +342,16 @@ def test_a_timer_survives_a_crash(start, tmp_path):
     restarted = start("--data", tmp_path / "data")
 
     await_end([restarted], end)
+
+
+def test_a_timer_runs_while_no_node_does(start):
+    node = start(disk=True).await_writable()
+    post(node, "/set/1?for=1h&then=0")
+    node.kill()
+
+    node.start(**AdjustableClock(node.directory, wall=2 * HOUR_MS / SECOND_MS).variables)
+
+    until(lambda: node.ask("GET /get").text == "0")
 
 
 @pytest.mark.parametrize("options", [[], ["--voters", "a"]], ids=["without voters", "a voter"])

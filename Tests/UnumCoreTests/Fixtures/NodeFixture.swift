@@ -31,6 +31,7 @@ struct Peer: Equatable {
   var isLossy = false
   var alarms: AlarmSet? = []
   var nodeCount: NodeCount? = .unstated
+  var watches = WatchProgress.complete
   /// Authenticates its datagrams to the node under test.
   var cookie: UInt64
 
@@ -59,6 +60,7 @@ struct Peer: Equatable {
     message.provenance = provenance
     message.timeLeft = timeLeft
     if body == .ack { (message.alarms, message.nodeCount) = (alarms, nodeCount) }
+    if watches != .complete { message.watches = body == .ack ? watches : .unconfirmed }
     if body == .join { message.referral = referral }
     return message
   }

@@ -77,7 +77,7 @@ struct RoomToGrowTests {
     (offset: Offset.headerFlags, unusedBits: [2, 3, 4, 5]),
     (offset: Wire.flagsOffset, unusedBits: []),
     (offset: Offset.moreFlags, unusedBits: []),
-    (offset: Offset.bodySize, unusedBits: [5]),
+    (offset: Offset.bodySize, unusedBits: []),
   ])
   func `unknown flags are ignored, and critical ones refused`(offset: Int, unusedBits: [Int]) {
     for message in Self.messages { Self.expectFlagRules(at: offset, unusedBits: unusedBits, in: message) }

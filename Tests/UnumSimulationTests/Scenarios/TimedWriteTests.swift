@@ -51,7 +51,7 @@ import UnumSimulation
   }
 
   @Test(arguments: [false, true])
-  func `after a restart of all nodes, a timer resumes from the time left on the disks`(hasVoters: Bool) throws {
+  func `after a restart of all nodes, a timer goes by the clock, or with voters by the disks`(hasVoters: Bool) throws {
     var cluster = hasVoters ? makeCluster(hosts: 3, voters: [0, 1, 2]) : makeCluster(hosts: 3, disks: [0, 1, 2])
     // A process stores the time left once a minute, but more often just after its start.
     cluster.run(for: .seconds(60))
@@ -59,11 +59,11 @@ import UnumSimulation
     cluster.run(until: end - .seconds(15))
 
     for host in 0..<3 { cluster.perform(.crash(host)) }
-    cluster.run(for: .seconds(100))
+    cluster.run(for: .seconds(8))
     cluster.startProcesses(on: 0..<3)
 
-    // The last store was 60 s into the 80 s, and downtime does not count, so 20 s are left.
-    try expectTimerEnd(at: cluster.time + .seconds(20), within: .milliseconds(100), &cluster)
+    // The last store was 60 s into the 80 s, so 20 s are left on the disks.
+    try expectTimerEnd(at: hasVoters ? cluster.time + .seconds(20) : end, within: .milliseconds(100), &cluster)
   }
 
   @Test func `the rules excuse a late end if its wake-up was set while the host was busy`() throws {

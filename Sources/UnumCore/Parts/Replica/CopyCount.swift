@@ -18,7 +18,8 @@ struct CopyCount {
   let total: NodeTotal
   /// `Int.max`, which no count reaches, if the cluster has neither a size nor voters.
   private let majority: Int
-  private let disks: StoredStamps
+  private let reports: MemberReports
+  private let ownWatches: WatchProgress
   /// The names of the voters, if their copies count before they are on disk; otherwise empty.
   private var votersCountedInMemory: [String] = []
   private let configuredSize: Int
@@ -37,10 +38,11 @@ struct CopyCount {
 
   /// - Parameter oldest: the least stamp for which a client waits.
   init(
-    _ context: Context, _ disks: StoredStamps, _ total: NodeTotal, needsVotersDisks: Bool, onOwnDisk: Stamp?,
-    oldest: Stamp
+    _ context: Context, _ reports: MemberReports, _ total: NodeTotal, needsVotersDisks: Bool, onOwnDisk: Stamp?,
+    ownWatches: WatchProgress, oldest: Stamp
   ) {
-    self.disks = disks
+    self.reports = reports
+    self.ownWatches = ownWatches
     configuredSize = context.settings.size ?? 0
     isLarge = context.isLarge
     self.total = total
@@ -92,7 +94,7 @@ struct CopyCount {
   /// The stamp on a member's disk, or in its memory if that is enough; nil if that is unknown.
   private func safeStamp(of member: MemberEntry) -> Stamp? {
     if total.awaitsCount(of: member) { return nil }
-    return countsInMemory(member) ? member.stamp : disks[member]
+    return countsInMemory(member) ? member.stamp : reports.stored[member]
   }
 
   /// Whether this member joined a large cluster during a wait for all members. Such a member must hold the write, but
@@ -119,8 +121,19 @@ struct CopyCount {
     -> Receipt?
   {
     let isCopied = isSuperseded == false && holderCount(of: wait.stamp) >= needed(for: wait)
-    guard isCopied || isSuperseded == true || wait.deadline <= context.time else { return nil }
+    let isApplied = isCopied && membersWithWatchBehind(wait, context).isEmpty
+    guard isApplied || isSuperseded == true || wait.deadline <= context.time else { return nil }
     return receipt(for: wait, isSuperseded: isSuperseded, absent: absent, context)
+  }
+
+  /// The members that hold the write of a wait for all, while an expected watch of theirs has not applied it.
+  private func membersWithWatchBehind(_ wait: CopyWaits.Wait, _ context: Context) -> [MemberEntry] {
+    guard wait.goal == .all else { return [] }
+    return (0..<context.members.count).lazy.map { context.members[$0] }.filter { member in
+      if member.address == context.localAddress { return !ownWatches.covers(wait.stamp) && ownSafeStamp >= wait.stamp }
+      guard member.isActive, !reports.watchProgress(of: member).covers(wait.stamp) else { return false }
+      return hasConfirmed(member, wait, context)
+    }
   }
 
   /// How many members count as copies of this stamp.
@@ -142,11 +155,13 @@ struct CopyCount {
     let isKept = isSuperseded == false
     var copies = 0
     var unconfirmed: [MemberEntry] = []
+    var watchBehind: [String] = []
     var laggingNames: [String] = []
     if isKept {
-      copies = holderCount(of: wait.stamp)
+      watchBehind = membersWithWatchBehind(wait, context).map(\.name)
+      copies = max(holderCount(of: wait.stamp) - watchBehind.count, 0)
       unconfirmed = unconfirmedMembers(wait, context)
-      laggingNames = unconfirmed.map(\.name) + missingNames(wait, absent: absent, context)
+      laggingNames = unconfirmed.map(\.name) + watchBehind + missingNames(wait, absent: absent, context)
     }
     // An agreed write is in the votes on a majority of the voters' disks, even before those voters count as copies.
     let onVotersDisks = context.settings.voters?.majority ?? 0
@@ -158,7 +173,8 @@ struct CopyCount {
       stamp: wait.write, copies: copies, onDisk: min(onDisk, copies), needed: neededCopies,
       members: members, behind: Array(laggingNames.prefix(CopyCount.maximumNames)),
       waited: context.time - wait.startedAt, isSuperseded: isSuperseded)
-    receipt.unableToStore = unconfirmed.filter { disks.failed.contains($0.address) }.map(\.name)
+    receipt.unableToStore = unconfirmed.filter { reports.failedDisks.contains($0.address) }.map(\.name)
+    receipt.withWatchBehind = Array(watchBehind.prefix(CopyCount.maximumNames))
     return receipt
   }
 
@@ -184,54 +200,4 @@ struct CopyCount {
 
   /// How many members a receipt names. More would make its message too long to read.
   private static let maximumNames = 8
-}
-
-/// The stamps that members are known to have on their disks.
-struct StoredStamps: Sendable {
-  private struct Row: Sendable {
-    let address: Address
-    /// A row is valid for one incarnation, because another process may hold something else.
-    let incarnation: UInt64
-    let stamp: Stamp
-  }
-
-  /// Sorted by address, because each datagram from a member needs a search.
-  private var rows: [Row] = []
-  /// The members whose last ack reported a failed disk.
-  private(set) var failed: [Address] = []
-
-  private static let diskFailed = AlarmSet(kinds: [.diskFailed])
-
-  subscript(member: MemberEntry) -> Stamp? {
-    let index = position(of: member.address)
-    guard index < rows.count, rows[index].address == member.address else { return nil }
-    return rows[index].incarnation == member.incarnation ? rows[index].stamp : nil
-  }
-
-  /// Records what a member's own datagram says about its disk.
-  mutating func record(_ message: Message) {
-    let sender = message.sender
-    if message.body == .ack, let alarms = message.alarms {
-      failed.removeAll { $0 == sender.address }
-      if alarms.contains(StoredStamps.diskFailed) { failed.append(sender.address) }
-    }
-    if sender.durability == .stored {
-      record(message.stamp, of: sender)
-    } else if let generation = sender.storedGeneration {
-      // We do not learn the stored value. Assuming the least one never overstates what the disk has.
-      record(Stamp(generation: generation, value: .min), of: sender)
-    }
-  }
-
-  private mutating func record(_ stamp: Stamp, of sender: Message.Sender) {
-    let row = Row(address: sender.address, incarnation: sender.incarnation, stamp: stamp)
-    let index = position(of: sender.address)
-    guard index < rows.count, rows[index].address == sender.address else { return rows.insert(row, at: index) }
-    // Datagrams may be reordered, so keep the greatest stamp.
-    if rows[index].incarnation != sender.incarnation || rows[index].stamp < stamp { rows[index] = row }
-  }
-
-  private func position(of address: Address) -> Int {
-    BinarySearch.first(below: rows.count) { rows[$0].address >= address }
-  }
 }

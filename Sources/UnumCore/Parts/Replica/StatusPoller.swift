@@ -10,12 +10,16 @@ struct StatusPoller: Sendable {
   struct Reply: Sendable {
     let stamp: Stamp
     let alarms: AlarmSet
+    let watches: WatchProgress
     /// Nil if it was withheld, as it always is from a node that members cannot reach at its address.
     let nodeCount: NodeCount?
     let digest: UInt64
     let incarnation: UInt64
     /// When we sent the ping. The reply's age counts from then, because the ack may have waited in a socket.
     let sentAt: Instant
+
+    /// Whether the member and its expected watches have this stamp, or a later one.
+    func hasApplied(_ wanted: Stamp) -> Bool { stamp.covers(wanted) && watches.covers(wanted) }
 
     /// How many nodes the cluster has according to this member.
     func total(_ context: Context) -> Int {
@@ -51,7 +55,7 @@ struct StatusPoller: Sendable {
     func isComplete(_ context: Context) -> Bool { !entries.contains { awaits($0, context) } }
 
     func awaits(_ entry: Entry, _ context: Context) -> Bool {
-      if let reply = entry.reply, reply.stamp.covers(stamp), !reply.isInDoubt(context) { return false }
+      if let reply = entry.reply, reply.hasApplied(stamp), !reply.isInDoubt(context) { return false }
       return context.isActive(entry.address)
     }
   }
@@ -96,21 +100,26 @@ struct StatusPoller: Sendable {
     // Acks may be reordered, so keep the reply to the latest ping.
     if let existing = round?.entries[index].reply, existing.sentAt > sentAt { return }
     round?.entries[index].reply = Reply(
-      stamp: message.stamp, alarms: alarms, nodeCount: message.nodeCount, digest: message.digest,
-      incarnation: message.sender.incarnation, sentAt: sentAt)
+      stamp: message.stamp, alarms: alarms, watches: message.watches, nodeCount: message.nodeCount,
+      digest: message.digest, incarnation: message.sender.incarnation, sentAt: sentAt)
   }
 
   /// Begins, continues or finishes a round.
   /// - Parameter takePingToken: takes a token from the rate limit; false if there is none.
-  mutating func advance(_ stamp: Stamp, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox) {
+  mutating func advance(
+    _ stamp: Stamp, ownWatches: WatchProgress, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox
+  ) {
     var round = self.round.take() ?? makeRound(for: stamp, context)
     let isPassComplete = round.cursor == round.entries.count
     if isPassComplete, nextPassAt <= context.time {
       round.cursor = 0
       round.passes += 1
+      // A pass that waits only for our own watches sends no ping, and takes its time all the same.
+      nextPassAt = context.time + StatusPoller.passInterval(context)
     }
     let hasTimedOut = round.deadline <= context.time || round.passes > StatusPoller.maximumPasses
-    if hasTimedOut || round.isComplete(context) {
+    let isComplete = ownWatches.covers(round.stamp) && round.isComplete(context)
+    if hasTimedOut || isComplete {
       lastEntries = round.entries
       finishedRounds += 1
       let needsAnotherRound = wantedRound > finishedRounds

@@ -5,6 +5,9 @@
 // Rounding and network delays can only make that end later. So no node ends a timer before its full duration has passed
 // on the cluster's fastest clock. The clock is the monotonic one, including this process's stalls and the machine's
 // sleep.
+//
+// Nobody counts while all nodes are down, so only after that does the cluster's clock shorten a count (see
+// `Replica.shortenTimerByClock`).
 
 struct TimedWriteCountdown: Sendable {
   /// When the timer ends. All instants here are on the clock of `Context.uptime`.
@@ -26,7 +29,7 @@ struct TimedWriteCountdown: Sendable {
 
   func timeLeft(at now: Instant) -> Duration { max(end - now, .zero) }
 
-  /// Shortens the countdown if a member reports less time left.
+  /// Shortens the countdown if less time is left than it shows.
   mutating func shorten(to remaining: Duration, at now: Instant) {
     guard now + remaining < end else { return }
     end = now + remaining
@@ -61,8 +64,8 @@ struct TimedWriteCountdown: Sendable {
   /// How long after a stall no timer ends. Reading the socket takes much less, but a long backlog is dropped unread
   /// (see `LoadShedder`), so this also covers the next probe. The guide promises a delay of a second at most.
   static let graceAfterStall: Duration = .milliseconds(900)
-  /// How often to store the time left. If all nodes crash, a timer is late by this much at most, plus the downtime.
-  /// Storing more often would keep disks busy for the thirty days that a timer may run.
+  /// How often to store the time left. If all nodes crash and no clock says how long they were down, a timer is late
+  /// by that time and this much more. Storing more often would keep disks busy for the thirty days that a timer may run.
   private static let storeInterval: Duration = .seconds(60)
   /// How often to ask the voters again to end a timer. It is short because an attempt without a quorum costs nothing.
   private static let retryInterval: Duration = .milliseconds(250)

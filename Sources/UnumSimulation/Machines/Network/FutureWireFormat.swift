@@ -61,7 +61,7 @@ package enum FutureWireFormat {
     let highByte = UInt16(bytes[sizeFieldOffset]) << 8
     let existingFlags = highByte & ~Wire.bodySizeMask
     let bodySize = UInt16(bodyEnd - bodyStart + extraBodySize)
-    bytes.replaceSubrange(sizeFieldOffset..<bodyStart, with: bigEndian(bodySize | existingFlags | extendedBodyFlag))
+    bytes.replaceSubrange(sizeFieldOffset..<bodyStart, with: bigEndian(bodySize | existingFlags))
   }
 
   /// The size to which a datagram may grow. One that was small enough for every path must stay so.
@@ -73,11 +73,8 @@ package enum FutureWireFormat {
   /// The bytes of a timer and its time left, on the wire.
   private static let timerSize = 16
 
-  /// A flag in the header that our version does not know.
+  /// A flag in the header that our version does not know. It announces the added bytes.
   private static let unknownHeaderFlag: UInt8 = 0b1000
-
-  /// The flag that announces the added bytes of a body.
-  private static let extendedBodyFlag: UInt16 = 0x2000
 
   // The bytes that further fields would take. `extraBodySize` is large enough for a faulty decoder to mistake the bytes
   // for any of the optional fields.

@@ -22,6 +22,7 @@ extension Event {
     case .dialCompleted(let member, isOpen: false): "\(member) refuses a connection"
     case .copiesUnwanted(let request): "request \(request.number) stopped waiting"
     case .statusRequested: "a client wants the cluster's status"
+    case .watchesChanged(let applied): "its watches have applied: \(applied.map { $0?.text ?? "none" })"
     case .alarmsChanged(let alarms) where alarms.isEmpty: "its alarms are: none"
     case .alarmsChanged(let alarms): "its alarms are: \(alarms.names.joined(separator: " "))"
     case .stored: "its disk has the stamp"

@@ -13,6 +13,8 @@ struct OrderRule {
   private var greatestWrites: [(stamp: Stamp, acceptedAt: Instant)] = []
   /// The stamp that each pending write must exceed.
   private var floors: [RequestID: Stamp] = [:]
+  /// The clock when each pending write was requested. With a greater generation, it could undo a later write.
+  private var arrivals: [RequestID: UInt64] = [:]
 
   mutating func clockChanged(to clock: HostClock) { applies = applies && clock.isRight }
 
@@ -20,6 +22,7 @@ struct OrderRule {
     guard applies, !step.hasVoters else { return }
     switch step.event {
     case .writeRequested(_, let request):
+      arrivals[request] = step.wall
       floors[request] = greatestWrites.last { $0.acceptedAt + OrderRule.tolerance <= step.time }?.stamp
     case .notified(let stamp, OrderRule.outsider, _, _):
       if stamp.generation > step.wall + UInt64(OrderRule.tolerance.microseconds) { applies = false }
@@ -44,6 +47,9 @@ struct OrderRule {
       if step.previousLatest.lastGeneration < floor.generation { compared.uninformed += 1 }
       if stamp <= floor { findings.broken(.laterWriteWins, "writes \(stamp), which loses to the earlier \(floor)") }
     }
+    if let arrival = arrivals.removeValue(forKey: request), stamp.generation > arrival + OrderRule.maximumLead {
+      findings.broken(.laterWriteWins, "writes \(stamp), although the write came at \(arrival)")
+    }
     let last = stamp.end ?? stamp
     let greatest = greatestWrites.last?.stamp ?? .minimum
     if last > greatest { greatestWrites.append((last, step.time)) }
@@ -51,6 +57,8 @@ struct OrderRule {
 
   /// The name in notifies that come from outside the cluster.
   static let outsider = "outside"
+  /// In microseconds: writes may count on from each other, and from a notify that is ahead by `tolerance`.
+  private static let maximumLead: UInt64 = 100
   /// A simulated node can take several writes in one microsecond, and then counts this far ahead of its clock at most.
   private static let tolerance: Duration = .microseconds(10)
 }

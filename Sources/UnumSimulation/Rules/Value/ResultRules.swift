@@ -6,6 +6,7 @@ internal import UnumCore
 struct ResultRules {
   private struct Request {
     let id: RequestID
+    let arrivedAt: Instant
     /// Nil for a notify or a read, with voters, and once the write is accepted.
     var change: Write.Change?
     /// The stamp that the node would have written on top of when the request came.
@@ -25,15 +26,16 @@ struct ResultRules {
     trackRequest(in: step)
     // A write counts as soon as it is made. After a crash, the next process may start with a write that had no result.
     if step.latest != step.previousLatest, isRequested(step.latest, in: step) {
-      history.recordWrite(step.latest, at: step.time)
+      history.recordWrite(step.latest, since: arrival(of: step.latest, in: step), at: step.time)
     }
     for effect in step.effects {
       if let (request, stamp) = step.ownWrite(acceptedBy: effect) {
-        history.allow(stamp, at: step.time)
-        checkAccepted(stamp, of: request, &findings)
+        history.allow(stamp, since: arrival(of: stamp, in: step), at: step.time)
+        checkAccepted(stamp, of: request, step, &findings)
       }
       switch effect {
-      case .store(let stamp, _, _) where isRequested(stamp, in: step): history.allow(stamp, at: step.time)
+      case .store(let stamp, _, _) where isRequested(stamp, in: step):
+        history.allow(stamp, since: arrival(of: stamp, in: step), at: step.time)
       case .retract(let stamp): rebaseAll(on: stamp)
       case .complete(let request, let result): checkResult(result, of: request, step, &history, &findings)
       default: break
@@ -48,7 +50,7 @@ struct ResultRules {
     switch step.event {
     case .writeRequested(let write, let id) where !step.hasVoters:
       let base = step.previousLatest
-      var request = Request(id: id, change: write.change, base: base)
+      var request = Request(id: id, arrivedAt: step.time, change: write.change, base: base)
       if step.latest > base, step.latest != base.end, write.change.canMake(step.latest) { request.made = step.latest }
       // By default a timer returns to the base's value, or to the value that a timed base would have ended in.
       if case .setTimed(_, _, then: nil) = write.change, request.made != nil, !hasPendingRequest {
@@ -56,9 +58,10 @@ struct ResultRules {
       }
       outstanding.append(request)
     case .writeRequested(_, let id), .readRequested(let id, _), .notified(_, _, let id, _):
-      outstanding.append(Request(id: id, base: step.previousLatest))
+      outstanding.append(Request(id: id, arrivedAt: step.time, base: step.previousLatest))
     case .drainRequested, .leaveRequested, .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered,
-      .connectionEnded, .dialCompleted, .copiesUnwanted, .statusRequested, .alarmsChanged, .stored, .storeFailed,
+      .connectionEnded, .dialCompleted, .copiesUnwanted, .statusRequested, .alarmsChanged, .watchesChanged, .stored,
+      .storeFailed,
       .moved:
       break
     }
@@ -71,6 +74,12 @@ struct ResultRules {
     return stamp > step.previouslyShown && stamp != step.receivedStamp && !step.endsTimer(in: stamp)
   }
 
+  /// The earliest time at which this write may have arrived. One that has waited for its node's start counts from then.
+  private func arrival(of stamp: Stamp, in step: Step) -> Instant {
+    let waiting = outstanding.first { $0.made == nil && $0.change?.canMake(stamp) == true }
+    return waiting?.arrivedAt ?? step.time
+  }
+
   private mutating func rebaseAll(on stamp: Stamp) {
     for index in outstanding.indices {
       outstanding[index].base = stamp
@@ -78,7 +87,9 @@ struct ResultRules {
     }
   }
 
-  private mutating func checkAccepted(_ stamp: Stamp, of id: RequestID, _ findings: inout ViolationCollector) {
+  private mutating func checkAccepted(
+    _ stamp: Stamp, of id: RequestID, _ step: Step, _ findings: inout ViolationCollector
+  ) {
     guard let index = outstanding.firstIndex(where: { $0.id == id }) else { return }
     let request = outstanding[index]
     guard let change = outstanding[index].change.take() else { return }
@@ -86,7 +97,9 @@ struct ResultRules {
     // A timed base reserves a generation for its end, which must not replace the write.
     let isOnTop = stamp.generation > request.base.lastGeneration
     let isAsMade = request.made == nil || request.made == stamp
-    if change.canMake(stamp), hasRightEnd, isOnTop, isAsMade { return }
+    // A write that has waited is made below one that has come meanwhile. `LossRules` checks that this one is later.
+    let isReplaced = request.made == nil && step.latest > max(stamp, request.base)
+    if change.canMake(stamp), hasRightEnd, isOnTop || isReplaced, isAsMade { return }
     findings.broken(.resultsAreTrue, "\(change.description) on top of \(request.base) was accepted as \(stamp)")
   }
 

@@ -15,16 +15,17 @@ struct WriteHistory {
 
   mutating func allowDrift(of clock: HostClock) { maximumDrift = max(maximumDrift, abs(clock.drift)) }
 
-  /// Records that a node has made this stamp just now.
-  mutating func recordWrite(_ stamp: Stamp, at time: Instant) {
+  /// Records that a node has made this stamp just now. Its write counts from `arrival`, if it has waited.
+  mutating func recordWrite(_ stamp: Stamp, since arrival: Instant? = nil, at time: Instant) {
+    let start = arrival ?? time
     written.insert(stamp)
-    times[stamp] = (times[stamp]?.lowerBound ?? time)...time
-    if let end = stamp.end { times[end] = (times[end]?.lowerBound ?? time)...time }
+    times[stamp] = min(times[stamp]?.lowerBound ?? start, start)...time
+    if let end = stamp.end { times[end] = min(times[end]?.lowerBound ?? start, start)...time }
   }
 
   /// Records that nodes may hold this stamp. It was made just now, unless we know better.
-  mutating func allow(_ stamp: Stamp, at time: Instant) {
-    if times[stamp] == nil { recordWrite(stamp, at: time) } else { written.insert(stamp) }
+  mutating func allow(_ stamp: Stamp, since arrival: Instant? = nil, at time: Instant) {
+    if times[stamp] == nil { recordWrite(stamp, since: arrival, at: time) } else { written.insert(stamp) }
   }
 
   func wasWritten(_ stamp: Stamp) -> Bool { written.contains(stamp) }

@@ -350,10 +350,10 @@ struct ReadinessGateTests {
     #expect(beforeDeadline.results.isEmpty)
 
     let atDeadline = fixture.advance(by: .milliseconds(1))
-    #expect(atDeadline.results == [.done(fixture.stamp(7))])
+    #expect(atDeadline.results == [.done(fixture.stamp(7, in: .seconds(-3)))])
 
     let laterWrite = fixture.requestSet(8, id: 2)
-    #expect(laterWrite.results == [.done(fixture.stamp(8, in: .microseconds(1)))])
+    #expect(laterWrite.results == [.done(fixture.stamp(8))])
   }
 
   @Test func `a write that has waited for 4 s is refused, and never takes effect`() {
@@ -392,8 +392,7 @@ struct ReadinessGateTests {
     #expect(afterNotify.results == [.done(stamp)])
 
     let afterWait = fixture.advance(by: .seconds(2))
-    let halfTheWait = UInt64(Settings().firstStampTimeout.microseconds / 2)
-    #expect(afterWait.results == [.done(Stamp(generation: stamp.generation + 1 + halfTheWait, value: 7))])
+    #expect(afterWait.results == [.done(Stamp(generation: stamp.generation + 1, value: 7))])
   }
 
   @Test func `a stamp above the ceiling does not make a node ready`() throws {

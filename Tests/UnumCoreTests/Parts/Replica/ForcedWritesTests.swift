@@ -42,7 +42,7 @@ struct ForcedWritesTests {
     #expect(effects.results == [])
 
     effects = fixture.advance(by: .milliseconds(1))
-    #expect(effects.results == [.done(fixture.stamp(1))])
+    #expect(effects.results == [.done(fixture.stamp(1, in: .seconds(-3)))])
   }
 
   @Test(arguments: [true, false])
@@ -63,7 +63,7 @@ struct ForcedWritesTests {
 
       effects = fixture.handle(.stored)
     }
-    #expect(effects.results == [.done(fixture.stamp(1))])
+    #expect(effects.results == [.done(fixture.stamp(1, in: .zero - fixture.elapsed))])
     #expect(effects.contains(.publishState(.ready(.cutOff))))
   }
 

@@ -15,6 +15,6 @@ struct PendingWritesTests {
 
     let completed = effects.compactMap { if case .complete(let request, _) = $0 { request } else { nil } }
     #expect(completed == [RequestID(1), RequestID(2)])
-    #expect(fixture.node.stamp == fixture.stamp(2, in: .microseconds(1)))
+    #expect(fixture.node.stamp == fixture.stamp(2))
   }
 }

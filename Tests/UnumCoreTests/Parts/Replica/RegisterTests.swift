@@ -109,7 +109,7 @@ struct RegisterTests {
     #expect(effects.results.isEmpty)
 
     effects = fixture.advance(by: .milliseconds(1))
-    #expect(effects.results == [.done(fixture.stamp(5))])
+    #expect(effects.results == [.done(fixture.stamp(5, in: .zero - fixture.elapsed))])
     #expect(fixture.lostWrites == LostWrites())
   }
 

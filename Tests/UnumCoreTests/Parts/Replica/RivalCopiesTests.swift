@@ -219,7 +219,7 @@ struct RivalCopiesTests {
     fixture.requestSet(1, waitFor: .all, within: .seconds(1))
     fixture.advance(by: .milliseconds(1400))
     fixture.responding = []
-    #expect(fixture.advance(by: .milliseconds(100)).accepted == [fixture.stamp(1)])
+    #expect(fixture.advance(by: .milliseconds(100)).accepted == [fixture.stamp(1, in: .milliseconds(-1500))])
 
     let effects = fixture.receiveGossip(fixture.stamp(0, in: .seconds(1)), age: .known(.seconds(1)))
 
