@@ -18,3 +18,12 @@ def test_the_service_starts_without_the_file_follows_the_value_and_outlasts_the_
 
     reader.stop_nodes()
     reader.run(EXPECT_CLOSED)
+
+
+def test_the_service_is_closed_while_its_file_is_empty(network, tmp_path):
+    (tmp_path / "value").touch()
+    reader = Reader(network, tmp_path)
+
+    network.spawn(reader.shell(f"exec {ROOT}/{START_SERVICE.line}"))
+
+    reader.run(EXPECT_CLOSED)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A shop on port 8000 that is closed while the file in its argument holds 1."""
+"""A shop on port 8000 that is closed while the file in its argument holds 1, or is empty."""
 
 import sys
 from pathlib import Path
@@ -9,8 +9,8 @@ switch = Path(sys.argv[1])
 
 
 def shop(_request, respond):
-    # The file is missing until the watch first gets a value, and a power cut may leave it empty.
-    is_closed = switch.exists() and switch.read_text().strip() == "1"
+    # The file is missing until the watch first gets a value, and a power cut may empty it, even if it held 1.
+    is_closed = switch.exists() and switch.read_text().strip() in ("1", "")
     respond("503 Service Unavailable" if is_closed else "200 OK", [])
     return [b"closed\n" if is_closed else b"open\n"]
 
