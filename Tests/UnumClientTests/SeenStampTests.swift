@@ -39,23 +39,38 @@ import Testing
     }
 
     // Seeing a stamp restarts the five seconds.
-    seen.record(stamp)
+    seen.record(stamp, at: start + .seconds(10))
     let isLost = seen.record(isBehind: true, at: start + .seconds(11))
     #expect(!isLost)
   }
 
-  @Test func `a lower stamp replaces the seen one only after that is marked as lost`() {
+  @Test func `a lower stamp is required only after the seen one is marked as lost, and is never the greatest`() {
     var seen = SeenStamp()
-    seen.record(stamp)
+    let lower = Stamp(generation: 6, value: 1)
+    seen.record(stamp, at: .now)
 
-    let otherStamp = Stamp(generation: 6, value: 1)
-    _ = seen.markLost(otherStamp)
-    seen.record(.initial)
-    #expect(seen.stamp == stamp)
+    _ = seen.markLost(lower)
+    seen.record(lower, at: .now)
+    #expect(seen.requiredStamp == stamp)
 
     _ = seen.markLost(stamp)
-    seen.record(.initial)
-    #expect(seen.stamp == .initial)
+    seen.record(lower, at: .now)
+    #expect(seen.requiredStamp == lower)
+    #expect(seen.stamp == stamp)
+  }
+
+  @Test func `the voters' answer to a second watch does not undo what the first has seen since`() {
+    var seen = SeenStamp()
+    let agreed = Stamp(generation: 1, value: 0)
+    let next = Stamp(generation: 2, value: 1)
+    seen.record(stamp, at: .now)
+
+    seen.replace(stamp, with: agreed, at: .now)
+    #expect([seen.stamp, seen.requiredStamp] == [agreed, agreed])
+
+    seen.record(next, at: .now)
+    seen.replace(stamp, with: agreed, at: .now)
+    #expect([seen.stamp, seen.requiredStamp] == [next, next])
   }
 
   @Test(arguments: ["cut_off", "unready"]) func `without a connected node a read fails`(state: String) async throws {
@@ -114,6 +129,17 @@ import Testing
     #expect(new.cluster == "staging")
   }
 
+  @Test func `a client takes over the greatest stamp of one whose requests have gone back`() throws {
+    let old = try client("old")
+    let new = try client("new")
+    old.recordStamp(stamp, fromCluster: "shop")
+    old.recordStamp(.initial, fromCluster: "shop", after: stamp)
+
+    new.takeOver(from: old)
+
+    #expect(new.lastSeen == stamp)
+  }
+
   @Test func `a read follows the connected nodes, although a cut-off node has the stamp`() async throws {
     let (connected, _) = try await makeLaggingNode(state: "ready")
     let cutOff = try await FakeNode(always: .value(1, generation: 7, state: "cut_off"))
@@ -124,5 +150,6 @@ import Testing
     // The client asks repeatedly for five seconds, and only then gives up its stamp.
     #expect(connected.requests.count > 2)
     #expect(!cutOff.requests.isEmpty)
+    #expect(client.lastSeen == stamp, "a read moves no watch")
   }
 }

@@ -28,8 +28,11 @@ import UnumClient
     withExtendedLifetime(node) {}
   }
 
-  @Test func `the client's own write is discarded if its stream never shows it`() async throws {
-    let node = try await FakeNode { $0.contains("/watch") ? Self.stream : .value(6, generation: 2) }
+  @Test func `the client's own write stays if its stream never shows it, and the client warns`() async throws {
+    let node = try await FakeNode { request in
+      if request.contains("linearizable") { return .problem(400, "no_voters") }
+      return request.contains("/watch") ? Self.stream : .value(6, generation: 2)
+    }
     let log = Log()
     let client = try client(node.address, log: log)
     async let _ = client.run()
@@ -37,9 +40,23 @@ import UnumClient
 
     try await client.set(6)
 
-    try await eventually("the client returns to the stream's value") {
-      client.current?.value == 5 && log.contains("the cluster has lost")
+    try await eventually("the client warns") { log.contains("Write the value again, or restart the watch") }
+    #expect(client.current?.value == 6)
+    withExtendedLifetime(node) {}
+  }
+
+  @Test func `the current value follows voters that have started over`() async throws {
+    let node = try await FakeNode { request in
+      if request.contains("linearizable") { return .value(5) }
+      return request.contains("/watch") ? Self.stream : .value(6, generation: 2)
     }
+    let client = try client(node.address)
+    try await client.set(6)
+
+    async let _ = client.run()
+
+    try await eventually("the client has the voters' value") { client.current?.value == 5 }
+    #expect(try await client.firstWatched()?.value == 5)
     withExtendedLifetime(node) {}
   }
 

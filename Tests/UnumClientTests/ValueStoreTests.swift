@@ -181,15 +181,18 @@ import UnumHTTP
   enum Use: CaseIterable { case read, write, watch, current }
 
   @Test(arguments: Kind.allCases, Use.allCases)
-  func `a store follows a cluster that starts over, and brings no old value back`(kind: Kind, use: Use) async throws {
+  func `requests follow a cluster that starts over, and no store brings an old value back`(kind: Kind, use: Use)
+    async throws
+  {
     let address = try TestNetwork.unusedAddress()
     let client = try client(address)
+    var lost = Stamp.initial
     try await withStore(.node, at: address) { _, node in
       let store: any ValueStore = kind == .node ? node : client
       // The first cluster's generation is a day ahead of the clock, so the second cluster's writes stay below it.
       let microsecondsInDay: UInt64 = 86_400_000_000
       try await node.notify(Stamp(generation: node.set(1).stamp.generation + microsecondsInDay, value: 1))
-      try await store.set(1)
+      lost = try await store.set(1).stamp
     }
     await #expect(throws: StoreError.self, "no node runs") { try await client.read() }
 
@@ -197,16 +200,19 @@ import UnumHTTP
     try await withStore(.node, at: address) { _, node in
       let store: any ValueStore = kind == .node ? node : client
       var expected = try await node.set(0).stamp
+      // A client's watches keep the lost stamp. The new node has never had it.
+      let watched = kind == .client ? lost : expected
       switch use {
       case .read: #expect(try await store.read() == expected)
       case .write: expected = try await store.set(0).stamp
-      case .watch: #expect(try await store.firstWatched() == expected)
+      case .watch: #expect(try await store.firstWatched() == watched)
       case .current:
         async let _ = client.run()
-        try await eventually("the store has the new cluster's value") { store.current == expected }
+        try await eventually("the store has a value") { store.current == watched }
       }
       #expect(try await store.read() == expected)
       #expect(node.current == expected)
+      if kind == .client { #expect(try await client.firstWatched() == lost) }
     }
   }
 

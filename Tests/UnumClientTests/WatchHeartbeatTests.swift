@@ -91,4 +91,35 @@ import UnumClient
     }
     withExtendedLifetime(unreadEvents) {}
   }
+
+  @Test func `a stamp counts as applied once the reader asks for the next event`() async throws {
+    let node = try await FakeNode { $0.contains("alive=") ? .node(200, "") : .hold(Self.events) }
+    var watch = try client(node.address) { $0.tuning.heartbeatInterval = .longerThanAnyTest }.watchWithWarnings()
+    watch.name = "site"
+
+    try await withThrowingTaskGroup(of: Void.self) { [watch] tasks in
+      tasks.addTask { for try await _ in watch {} }
+      defer { tasks.cancelAll() }
+      try await eventually("the node hears the stamp") { node.requests.contains { $0.contains("Unum-Applied: 1.1") } }
+    }
+  }
+
+  @Test func `a reader that works outside its loop says what it has applied`() async throws {
+    let node = try await FakeNode { $0.contains("alive=") ? .node(200, "") : .hold(Self.events) }
+    var watch = try client(node.address) { $0.tuning.heartbeatInterval = .longerThanAnyTest }.watchWithWarnings()
+    let applied = AppliedStamp()
+    watch.name = "site"
+    watch.appliedStamp = applied
+
+    try await withThrowingTaskGroup(of: Void.self) { [watch] tasks in
+      tasks.addTask { for try await _ in watch {} }
+      defer { tasks.cancelAll() }
+      try await eventually("the node hears of none") { node.requests.contains { $0.contains("Unum-Applied: none") } }
+
+      applied.update(to: Stamp(generation: 0, value: 42))
+      try await eventually("the node hears the stamp") { node.requests.contains { $0.contains("Unum-Applied: 0.42") } }
+    }
+
+    #expect(node.requests.count { $0.contains("alive=") } == 2)
+  }
 }

@@ -1,8 +1,8 @@
 // What a watch reports, in virtual time.
 //
 // A node is connected if it is `.ready`, and cut off if it is `.cutOff`. Generation 0 is an initial value, which may
-// differ between nodes. A watch warns once a problem has lasted 2 s. It goes back to a lower stamp once the connected
-// nodes have been behind for 5 s.
+// differ between nodes. A watch warns once a problem has lasted 2 s. It is *ahead* once the connected nodes have been
+// behind it for 5 s.
 
 import Testing
 
@@ -19,14 +19,13 @@ struct WatchStateMachineTests {
   private struct Watcher {
     var machine: WatchStateMachine
     var now = ContinuousClock.now
-    /// Whether each node sends a heartbeat every second.
-    var hasHeartbeats = true
 
     /// - Parameter lastSeen: the stamp that the client has seen before the watch begins.
     init(lastSeen: Stamp? = nil, retriesAtStart: Bool = false) {
       // A client that has seen a stamp also knows its cluster's name.
       let cluster = lastSeen == nil ? nil : "one"
-      machine = WatchStateMachine(cluster: cluster, last: lastSeen, retriesAtStart: retriesAtStart, at: now)
+      let last = lastSeen.map { [now] in ReceivedStamp(stamp: $0, receivedAt: now) }
+      machine = WatchStateMachine(cluster: cluster, last: last, retriesAtStart: retriesAtStart, at: now)
       _ = machine.update(nodes, at: now)
     }
 
@@ -56,6 +55,16 @@ struct WatchStateMachineTests {
       try receiveEvent("value", data: #"{"generation":\#(generation),"value":\#(value)}"#, from: node)
     }
 
+    /// Tells the watch of a stamp that its client has got from a request.
+    mutating func resume(from stamp: Stamp) { machine.resume(from: ReceivedStamp(stamp: stamp, receivedAt: now)) }
+
+    /// Returns whether the watch takes the answer.
+    mutating func receiveAnswerOfVoters(_ agreed: Stamp, about doubted: Stamp) -> Bool {
+      machine.votersAnswered(agreed, about: doubted, at: now)
+    }
+
+    var asksVoters: Bool { !machine.nodesToAskVoters(at: now).isEmpty }
+
     mutating func receiveState(_ state: String, from node: Endpoint) throws {
       try receiveEvent("state", data: #"{"state":"\#(state)"}"#, from: node)
     }
@@ -74,9 +83,7 @@ struct WatchStateMachineTests {
       var events: [ValueWatch.Event] = []
       for second in 0...seconds {
         if second > 0 { now += .seconds(1) }
-        if hasHeartbeats {
-          for node in nodes { try receiveHeartbeat(from: node) }
-        }
+        for node in nodes { try receiveHeartbeat(from: node) }
         while let event = try machine.nextEvent(at: now) { events.append(event) }
       }
       return events.map { event in
@@ -85,7 +92,7 @@ struct WatchStateMachineTests {
       }
     }
 
-    /// The events of a time that outlasts the delays before a watch warns or goes back.
+    /// The events of a time that outlasts the delays before a watch warns.
     mutating func settledEvents() throws -> [ValueWatch.Event] { try events(forSeconds: 9) }
   }
 
@@ -197,7 +204,7 @@ struct WatchStateMachineTests {
     try watcher.open(a, generation: 3, state: .unready, value: 0)
     watcher.fail(b, with: .nobodyListens)
 
-    #expect(try watcher.settledEvents() == [cutOffWarning])
+    #expect(try watcher.settledEvents() == [.value(Stamp(generation: 7, value: 1)), cutOffWarning])
   }
 
   @Test func `without a connected node, a watch takes a newer write from an unready one, but no initial value`() throws
@@ -226,43 +233,114 @@ struct WatchStateMachineTests {
   }
 
   @Test(arguments: [0, 1] as [UInt64])
-  func `a watch goes back to a lower stamp after five seconds, and warns first`(generation: UInt64) throws {
+  func `a watch keeps its stamp above the connected nodes, and warns after five seconds`(generation: UInt64) throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: generation)
-    #expect(try watcher.events(forSeconds: 4) == [.warning(.behind(stamp(generation)))])
-    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(generation)), .recovered])
+    #expect(try watcher.events(forSeconds: 4) == [.value(stamp(7))])
+    #expect(try watcher.events(forSeconds: 1) == [.warning(.behind(stamp(generation)))])
 
     try watcher.open(b, generation: 2)
-    #expect(try watcher.settledEvents() == [.value(stamp(2))])
+    #expect(try watcher.events(forSeconds: 600) == [])
+
+    try watcher.open(b, generation: 8)
+    #expect(try watcher.events() == [.value(stamp(8)), .recovered])
   }
 
   @Test(arguments: [Readiness.cutOff, .unready])
-  func `a watch never goes back to a stamp reported by a node that is not connected`(state: Readiness) throws {
+  func `a watch keeps its stamp above a node that is not connected`(state: Readiness) throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: 1, state: state)
-    #expect(try watcher.events(forSeconds: 60) == [cutOffWarning])
+    #expect(try watcher.events(forSeconds: 60) == [.value(stamp(7)), cutOffWarning])
   }
 
-  @Test(arguments: [Readiness.cutOff, .unready])
-  func `a watch does not go back while any node holds its stamp`(state: Readiness) throws {
-    var watcher = Watcher(lastSeen: stamp(7))
-    try watcher.open(a, generation: 1)
-    try watcher.open(b, generation: 7, state: state)
-    #expect(try watcher.events(forSeconds: 60) == [.warning(.behind(stamp(1)))])
-
-    watcher.end(b)
-    #expect(try watcher.events(forSeconds: 4) == [])
-    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(1)), .recovered])
-  }
-
-  @Test func `a later stamp on a cut-off node keeps a watch from going back only if the value is the same`() throws {
+  @Test func `a watch that is ahead moves forward on a cut-off node, and stays ahead`() throws {
     var watcher = Watcher(lastSeen: stamp(7))
     try watcher.open(a, generation: 1)
     try watcher.open(b, generation: 8, state: .cutOff)
-    #expect(try watcher.events(forSeconds: 60) == [.warning(.behind(stamp(1)))])
+    #expect(try watcher.events(forSeconds: 4) == [.value(stamp(7))])
+    #expect(try watcher.events(forSeconds: 1) == [.value(stamp(8)), .warning(.behind(stamp(1)))])
 
-    try watcher.open(b, generation: 9, state: .cutOff, value: 0)
-    #expect(try watcher.events(forSeconds: 5) == [.value(stamp(1)), .recovered])
+    try watcher.receiveValue(from: b, generation: 9, value: 5)
+    #expect(try watcher.events() == [.value(stamp(9))])
+    #expect(try watcher.settledEvents() == [])
+  }
+
+  private let timed = Stamp(generation: 7, value: 1, timer: Stamp.Timer(duration: .seconds(30), then: 0))
+  private let timersEnd = Stamp(generation: 8, value: 0)
+
+  @Test func `a watch that is ahead ends its timer, counted from when its client got the stamp`() throws {
+    var watcher = Watcher(lastSeen: timed)
+    watcher.now += .seconds(10)
+    try watcher.open(a, generation: 0)
+
+    #expect(try watcher.events(forSeconds: 19) == [.value(timed), .warning(.behind(stamp(0)))])
+    #expect(try watcher.events(forSeconds: 1) == [.value(timersEnd)])
+    #expect(try watcher.settledEvents() == [])
+  }
+
+  @Test func `a watch ends the timer of its client's later write, although the nodes were behind before`() throws {
+    var watcher = Watcher(lastSeen: stamp(6))
+    try watcher.open(a, generation: 0)
+    _ = try watcher.settledEvents()
+
+    watcher.resume(from: timed)
+
+    #expect(try watcher.events(forSeconds: 29) == [])
+    #expect(try watcher.events(forSeconds: 1) == [.value(timersEnd)])
+  }
+
+  @Test func `a watch that no node serves ends no timer, because the write may have been prolonged`() throws {
+    var watcher = Watcher(lastSeen: timed)
+    try watcher.open(a, generation: 0)
+    _ = try watcher.settledEvents()
+
+    for node in nodes { watcher.end(node) }
+
+    expectOnlyOutageWarning(in: try watcher.events(forSeconds: 60))
+  }
+
+  @Test func `a watch asks the voters only while connected nodes stay behind with a written stamp`() throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 0)
+    try watcher.open(b, generation: 1, state: .cutOff)
+    _ = try watcher.settledEvents()
+    #expect(!watcher.asksVoters)
+
+    try watcher.open(a, generation: 1)
+    #expect(watcher.machine.nodesToAskVoters(at: watcher.now).map(\.name) == [a.name])
+
+    try watcher.open(a, generation: 7)
+    _ = try watcher.events()
+    watcher.resume(from: stamp(8))
+    _ = try watcher.events(forSeconds: 1)
+    #expect(!watcher.asksVoters, "the client's write may still be on its way to the stream")
+  }
+
+  @Test func `a watch takes the voters' lower stamp, and follows their writes`() throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 1)
+    _ = try watcher.settledEvents()
+
+    let isTaken = watcher.receiveAnswerOfVoters(stamp(1), about: stamp(7))
+    #expect(isTaken)
+    #expect(try watcher.events() == [.value(stamp(1)), .recovered])
+
+    try watcher.open(a, generation: 2)
+    #expect(try watcher.events() == [.value(stamp(2))])
+  }
+
+  @Test(arguments: [(0, 7), (7, 7), (1, 6)] as [(UInt64, UInt64)])
+  func `the voters' answer changes nothing if it is unwritten, the same, or about an earlier stamp`(
+    agreed: UInt64, doubted: UInt64
+  ) throws {
+    var watcher = Watcher(lastSeen: stamp(7))
+    try watcher.open(a, generation: 1)
+    _ = try watcher.settledEvents()
+
+    let isTaken = watcher.receiveAnswerOfVoters(stamp(agreed), about: stamp(doubted))
+
+    #expect(!isTaken)
+    #expect(try watcher.settledEvents() == [])
   }
 
   /// What a node offers a watch.
@@ -282,12 +360,9 @@ struct WatchStateMachineTests {
     }
   }
 
-  @Test func `whatever two nodes offer, a watch ends on a value that one of them holds`() throws {
+  @Test func `whatever two nodes offer, a watch never goes back, and misses no connected node's stamp`() throws {
     let shown = Stamp(generation: 2, value: 1)
     for offers in Offer.allPairs {
-      // Only a connected node can take a watch back to a lower stamp.
-      let hasUsableOffer = offers.contains { $0.state == .ready || $0.stamp >= shown }
-      guard hasUsableOffer else { continue }
       var watcher = Watcher()
       try watcher.open(a, generation: shown.generation, value: shown.value)
       #expect(try watcher.events() == [.value(shown)])
@@ -295,37 +370,21 @@ struct WatchStateMachineTests {
       for (node, offer) in zip(nodes, offers) {
         try watcher.open(node, generation: offer.stamp.generation, state: offer.state, value: offer.stamp.value)
       }
-      _ = try watcher.events(forSeconds: 5)
+      var last = shown
+      for case .value(let stamp) in try watcher.settledEvents() {
+        #expect(stamp > last, "\(offers)")
+        last = stamp
+      }
 
-      #expect(offers.contains { $0.stamp.value == watcher.machine.lastStamp?.value }, "\(offers)")
+      #expect(offers.allSatisfy { $0.state != .ready || $0.stamp <= last }, "\(offers)")
     }
   }
 
-  @Test func `a watch does not go back to the last report of a node that hangs`() throws {
-    var watcher = Watcher(lastSeen: stamp(7))
-    try watcher.open(a, generation: 1)
-    #expect(try watcher.events(forSeconds: 1) == [])
-
-    watcher.hasHeartbeats = false
-    #expect(try watcher.events(forSeconds: 8) == [.warning(.behind(stamp(1)))])
-  }
-
-  @Test func `a cut-off node's heartbeat does not vouch for a node that hangs`() throws {
-    var watcher = Watcher(lastSeen: stamp(7))
-    watcher.hasHeartbeats = false
-    try watcher.open(a, generation: 1)
-    try watcher.open(b, generation: 1, state: .cutOff)
-    #expect(try watcher.events(forSeconds: 4) == [.warning(.behind(stamp(1)))])
-
-    try watcher.receiveHeartbeat(from: b)
-    #expect(try watcher.events(forSeconds: 4) == [])
-  }
-
-  @Test func `the five seconds before going back restart after a time without a connected node`() throws {
+  @Test func `the five seconds before the warning restart after a time without a connected node`() throws {
     var watcher = Watcher(lastSeen: stamp(7))
     for state in [Readiness.ready, .cutOff, .ready] {
       try watcher.open(a, generation: 1, state: state)
-      #expect(try !watcher.events(forSeconds: 4).contains(.value(stamp(1))))
+      #expect(try !watcher.events(forSeconds: 4).contains(.warning(.behind(stamp(1)))))
     }
   }
 
@@ -479,12 +538,11 @@ struct WatchStateMachineTests {
     for generation: UInt64 in 1...30 {
       try watcher.open(a, generation: generation)
       // The client has just written the next generation.
-      watcher.machine.resume(from: stamp(generation + 1))
+      watcher.resume(from: stamp(generation + 1))
       let events = try watcher.events(forSeconds: 1)
       #expect(!events.description.contains("behind"))
     }
 
-    watcher.machine.resume(from: stamp(31))
-    #expect(try watcher.settledEvents() == [.warning(.behind(stamp(30))), .value(stamp(30)), .recovered])
+    #expect(try watcher.settledEvents() == [.warning(.behind(stamp(30)))])
   }
 }

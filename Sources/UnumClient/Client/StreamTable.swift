@@ -21,6 +21,8 @@ struct StreamTable {
     let failureReport: String?
     /// Whether the node has answered.
     var isEstablished = false
+    /// Whether the address has asked for the token, of this stream or of one that was open when this one began.
+    var needsToken = false
     var cancel: @Sendable () -> Void = {}
   }
 
@@ -39,7 +41,9 @@ struct StreamTable {
 
   mutating func add(to node: Endpoint, as role: Role, failureReport: String?) -> Stream {
     lastID += 1
-    let stream = Stream(id: lastID, node: node, role: role, failureReport: failureReport)
+    // A try without the token would take a turn at a balancer, so each repetition could reach the same cut-off node.
+    let needsToken = streams.values.contains { $0.node.id == node.id && $0.isEstablished && $0.needsToken }
+    let stream = Stream(id: lastID, node: node, role: role, failureReport: failureReport, needsToken: needsToken)
     streams[stream.id] = stream
     return stream
   }

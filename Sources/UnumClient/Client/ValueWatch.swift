@@ -4,8 +4,8 @@
 // node that hangs or is cut off costs no time at all. Rejected: following one node and moving on when it seems stale.
 // That needs a rule for each way of being stale, and each rule takes seconds.
 //
-// A watch also goes back to an older stamp if its cluster does. Rejected: keeping the greatest stamp for good. After a
-// lost write, the watch would show a value that no node holds, and ignore later writes with lower generations.
+// A watch never goes back to an older stamp. Rejected: following the cluster downwards. Behind a load balancer, a watch
+// cannot tell a lost write from one that a cut-off node still holds, and would lift that node's switch.
 
 import Logging
 import NIOConcurrencyHelpers
@@ -40,11 +40,12 @@ extension ClusterClient {
   ///
   /// Each loop over the watch opens one connection to each address, or two for a DNS name with several nodes, and
   /// reconnects until the loop ends. The watch uses a cut-off or unready node only while no connected node responds,
-  /// and meanwhile tries a second connection every two seconds, in case the address is a load balancer's. It waits for
-  /// a minute before it begins with an unready node's value, which may come from an old disk.
+  /// and meanwhile tries a second connection every two seconds, in case the address is a load balancer's.
   ///
-  /// If a write is lost or the cluster starts over, no node holds the watch's last stamp any more. Once connected nodes
-  /// have responded with older stamps for five seconds, the watch goes back to their stamp.
+  /// A watch never goes back from a written stamp, and begins with the greatest one that the client has seen. If a write
+  /// is lost or the cluster starts over, the watch keeps its value until a later write, and warns after five seconds.
+  /// It then also takes later stamps from cut-off nodes, and ends a timed write by itself. Only voters can take it back,
+  /// once they have started over and agreed on a new write.
   ///
   /// The watch throws `unavailable` or `refused` if no node accepts it at the start. After that it never gives up.
   public func watchWithWarnings() -> ValueWatch { ValueWatch(client: self) }
@@ -54,9 +55,10 @@ extension ClusterClient {
 public struct ValueWatch: AsyncSequence, Sendable {
   /// What a watch reports.
   @nonexhaustive public enum Event: Equatable, Sendable {
-    /// The first stamp, or a new one. Stamps go backwards only if the cluster has lost the previous stamp.
+    /// The first stamp, or a new one. A lower stamp follows a written one only if the voters have started over.
     case value(Stamp)
-    /// A problem that has lasted two seconds. The watch reports it again only if it ends and then recurs.
+    /// A problem that has lasted two seconds, or five for ``Warning/behind(_:)``. The watch reports it again only if it
+    /// ends and then recurs.
     case warning(Warning)
     /// The problems of all earlier warnings have ended.
     case recovered
@@ -81,7 +83,9 @@ public struct ValueWatch: AsyncSequence, Sendable {
       switch self {
       case .noResponse(let failures): "no node answers, still trying: \(failures.formatted)"
       case .refused(let failures): "the nodes refuse this watch, still trying: \(failures.formatted)"
-      case .behind(let stamp): "every connected node is behind this watch, with \(stamp.description) at most"
+      case .behind(let stamp):
+        "keeping the last value: every connected node is behind this watch, with \(stamp.description) at most. "
+          + "Write the value again, or restart the watch"
       case .cutOff(let failures):
         "no connected node answers, so the value may be stale or unknown: \(failures.formatted)"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"
@@ -95,7 +99,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
   let client: ClusterClient
   /// If no node accepts the watch at its start, true makes it warn and retry, and false makes it throw.
   package var retriesAtStart = false
-  /// Whether the watch also notices when the cluster loses a stamp that the client got from a read or a write.
+  /// Whether the watch also moves on to the stamps of the client's reads and writes, as ``ClusterClient/current`` does.
   var tracksSeenStamp = false
   /// The watch's name. A node that was told to expect this name raises an alarm while the watch is not connected,
   /// or while its reader has stopped asking for events. Only the first address is told the name. Otherwise one host's
@@ -108,6 +112,8 @@ public struct ValueWatch: AsyncSequence, Sendable {
   /// Whether the reader has applied a value, and its output is not stalled. A named watch asks several times a second,
   /// and sends heartbeats only while that is so.
   package var isReaderWorking: @Sendable () -> Bool = { true }
+  /// What a named watch's heartbeats report. If nil, a stamp counts as applied once the reader asks for the next event.
+  package var appliedStamp: AppliedStamp?
 
   /// Connects to the nodes.
   public func makeAsyncIterator() -> Iterator { Iterator(WatchConnections(of: self)) }
@@ -147,6 +153,7 @@ private final class WatchConnections: Sendable {
     var isClosed = false
     var timers: [RepeatedTask] = []
     var heartbeats = HeartbeatSchedule()
+    var isAskingVoters = false
 
     func needsStream(to node: Endpoint, as role: StreamTable.Role) -> Bool {
       guard !isClosed, machine.has(node) else { return false }
@@ -181,6 +188,7 @@ private final class WatchConnections: Sendable {
   private let name: String?
   private let failureReport: @Sendable () -> String?
   private let isReaderWorking: @Sendable () -> Bool
+  private let appliedStamp: AppliedStamp?
   private let tracksSeenStamp: Bool
   private let state: NIOLockedValueBox<State>
 
@@ -189,11 +197,11 @@ private final class WatchConnections: Sendable {
     name = watch.name
     failureReport = watch.failureReport
     isReaderWorking = watch.isReaderWorking
+    appliedStamp = watch.appliedStamp
     tracksSeenStamp = watch.tracksSeenStamp
     (wakeups, wake) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     let machine = WatchStateMachine(
-      cluster: client.cluster, last: client.seen.withLockedValue { $0.requiredStamp },
-      retriesAtStart: watch.retriesAtStart,
+      cluster: client.cluster, last: client.seen.withLockedValue { $0.greatest }, retriesAtStart: watch.retriesAtStart,
       at: .now)
     state = NIOLockedValueBox(State(machine: machine))
   }
@@ -205,9 +213,13 @@ private final class WatchConnections: Sendable {
         self.reopenOutdatedStreams()
         self.wake.yield()
       },
-      client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.seekBetterNodes() },
+      client.loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in
+        self.seekBetterNodes()
+        self.askVotersIfAhead()
+      },
     ]
     state.withLockedValue { $0.timers = timers }
+    appliedStamp?.observe { [wake] in wake.yield() }
     client.resolver.addObserver(self) { self.followNewNodes() }
     client.resolver.refresh(afterTrouble: false)
     followNewNodes()
@@ -226,44 +238,48 @@ private final class WatchConnections: Sendable {
   }
 
   func nextEvent() throws(StoreError) -> ValueWatch.Event? {
-    if tracksSeenStamp, let seen = client.seen.withLockedValue({ $0.stamp }) {
-      state.withLockedValue { $0.machine.resume(from: seen) }
-    }
     let clientCluster = client.cluster
-    let (previousStamp, result, cluster) = state.withLockedValue { state in
+    let result = state.withLockedValue { state in
+      // The client's stamp is read and recorded under our lock. Otherwise a lost stamp could return just after
+      // `votersAnswered` has replaced it.
+      if tracksSeenStamp, let seen = client.seen.withLockedValue({ $0.greatest }) { state.machine.resume(from: seen) }
       if let clientCluster { state.machine.keep(to: clientCluster) }
-      let previousStamp = state.machine.lastStamp
       let result = Result { () throws(StoreError) in try state.machine.nextEvent(at: .now) }
-      return (previousStamp, result, state.machine.cluster)
+      if case .success(.value(let stamp)) = result { record(stamp, of: state.machine) }
+      return result
     }
     guard let event = try result.get() else { return nil }
-    if case .value(let stamp) = event, let cluster {
-      client.recordStamp(stamp, fromCluster: cluster, after: previousStamp)
-    }
     // Another event may be due already.
     wake.yield()
     return event
   }
 
-  /// Tells the first address that the reader of a named watch is running.
-  func sendDueHeartbeats() {
-    guard let name, isReaderWorking() else { return }
-    let interval = client.tuning.heartbeatInterval
-    let dueNodes = state.withLockedValue { $0.heartbeats.takeDueNodes(at: .now, interval: interval) }
-    for node in dueNodes { sendHeartbeat(to: node, as: name) }
+  /// Tells the client of a reported stamp. Its requests must not wait for one that no node has sent.
+  private func record(_ stamp: Stamp, of machine: WatchStateMachine) {
+    guard let cluster = machine.cluster else { return }
+    guard machine.isOnStream(stamp) else { return client.seen.withLockedValue { $0.recordForWatches(stamp, at: .now) } }
+    client.recordStamp(stamp, fromCluster: cluster)
   }
 
-  private func sendHeartbeat(to node: Endpoint, as name: String) {
-    var request = ClientRequest("watch", query: ["alive": name], cluster: client.cluster)
-    request.timeout = client.tuning.watchTimeout
-    // An idle connection would count against the node's limit, and might be dead when the next stream takes it.
-    request.closesConnection = true
-    if node.isSecure { request.handshakeTime = state.withLockedValue { $0.machine.backoff(of: node).handshakeTime } }
+  /// Tells the first address that the reader of a named watch is running, and which stamp it has applied.
+  func sendDueHeartbeats() {
+    guard let name, isReaderWorking() else { return }
+    let applied = if let appliedStamp { appliedStamp.stamp } else { state.withLockedValue { $0.machine.reportedStamp } }
+    let interval = client.tuning.heartbeatInterval
+    let dueNodes = state.withLockedValue { $0.heartbeats.takeDueNodes(applied: applied, at: .now, interval: interval) }
+    for node in dueNodes { sendHeartbeat(to: node, as: name, applied: applied) }
+  }
+
+  private func sendHeartbeat(to node: Endpoint, as name: String, applied: Stamp?) {
+    var request = request("watch", query: ["alive": name], to: node)
+    request.applied = applied?.text ?? "none"
+    // The next heartbeat may be waiting for the spacing, or for the end of this one.
+    client.loop.scheduleTask(in: TimeAmount(HeartbeatSchedule.spacing)) { [wake] in _ = wake.yield() }
     _ = client.transport.start(request, to: node) { _ in
       // The response is empty.
     } onEnd: { failure in
-      guard failure != nil else { return }
-      self.state.withLockedValue { $0.heartbeats.heartbeatFailed(to: node, at: .now) }
+      self.state.withLockedValue { $0.heartbeats.heartbeatEnded(to: node, hasFailed: failure != nil, at: .now) }
+      self.wake.yield()
     }
   }
 
@@ -282,6 +298,33 @@ private final class WatchConnections: Sendable {
     let (lacksNodes, lastResorts) = state.withLockedValue { ($0.machine.lacksNodes, $0.machine.lastResorts) }
     if lacksNodes { client.resolver.refresh(afterTrouble: true) }
     for node in lastResorts { connect(to: node, as: .candidate) }
+  }
+
+  /// Asks the voters for their stamp while the connected nodes are behind. Without voters, the node refuses the read.
+  private func askVotersIfAhead() {
+    let question: (node: Endpoint, doubted: Stamp)? = state.withLockedValue { state in
+      guard !state.isAskingVoters, let doubted = state.machine.lastStamp else { return nil }
+      // The choice is random, so that a node which cannot reach the voters does not get every question.
+      guard let node = state.machine.nodesToAskVoters(at: .now).randomElement() else { return nil }
+      state.isAskingVoters = true
+      return (node, doubted)
+    }
+    guard let (node, doubted) = question else { return }
+    let request = request("get", query: ["linearizable": ""], to: node)
+    _ = client.transport.start(request, to: node) { part in
+      guard case .line(let line) = part, let agreed = Stamp(json: line) else { return }
+      self.votersAnswered(agreed, about: doubted)
+    } onEnd: { _ in
+      self.state.withLockedValue { $0.isAskingVoters = false }
+    }
+  }
+
+  private func votersAnswered(_ agreed: Stamp, about doubted: Stamp) {
+    state.withLockedValue { state in
+      guard state.machine.votersAnswered(agreed, about: doubted, at: .now) else { return }
+      client.seen.withLockedValue { $0.replace(doubted, with: agreed, at: .now) }
+    }
+    wake.yield()
   }
 
   /// Reopens the streams that were opened with another `failureReport` than the current one. A stream begins with the
@@ -348,17 +391,27 @@ private final class WatchConnections: Sendable {
 
   private func request(for stream: Stream) -> ClientRequest {
     let node = stream.node
-    var request = ClientRequest("watch", query: ["state": ""], cluster: client.cluster)
+    var request = request("watch", query: ["state": ""], to: node)
     request.query["failing"] = stream.failureReport
     if let name, node.given == client.resolver.given.first?.given {
       request.query["name"] = name
       request.query["heartbeats"] = ""
     }
-    request.timeout = client.tuning.watchTimeout
     request.accept = "text/event-stream, application/json"
     request.isStream = true
     // After a refusal, a kept connection would lead the next candidate to the same node.
     request.closesConnection = stream.role == .candidate
+    request.sendsTokenAtOnce = stream.needsToken
+    request.onTokenNeeded = { [state] in state.withLockedValue { $0.streams[stream.id]?.needsToken = true } }
+    return request
+  }
+
+  /// A request with the timeouts of a watch.
+  private func request(_ path: String, query: [String: String], to node: Endpoint) -> ClientRequest {
+    var request = ClientRequest(path, query: query, cluster: client.cluster)
+    request.timeout = client.tuning.watchTimeout
+    // An idle connection would count against the node's limit, and might be dead when the next stream takes it.
+    request.closesConnection = true
     if node.isSecure { request.handshakeTime = state.withLockedValue { $0.machine.backoff(of: node).handshakeTime } }
     return request
   }
