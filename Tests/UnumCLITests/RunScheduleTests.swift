@@ -16,7 +16,7 @@ final class RunScheduleTests {
   private func receive(_ values: Int64...) {
     for value in values {
       stamp = Stamp(generation: stamp.generation + 1, value: value)
-      schedule.stampReceived(stamp)
+      schedule.stampReceived(stamp, standingFor: stamp)
     }
   }
 
@@ -25,6 +25,18 @@ final class RunScheduleTests {
 
   /// Returns the pause before the next run.
   private func failRun(for value: Int64) -> Duration { schedule.runFailed(for: value, at: now) }
+
+  /// Makes a run for the newest stamp, which succeeds.
+  private func completeRun() throws { schedule.runSucceeded(for: try #require(beginRun())) }
+
+  /// Advances the time, repairs the file, and returns whether the command runs for that.
+  private func repairFile(after time: Duration) throws -> Bool {
+    now += time
+    let isRunDue = schedule.fileRepaired(at: now)
+    if isRunDue { try completeRun() }
+    #expect(beginRun() == nil)
+    return isRunDue
+  }
 
   @Test func `with a file, a change that is taken back during a run causes one more run`() {
     receive(10)
@@ -89,5 +101,84 @@ final class RunScheduleTests {
 
     schedule.runSucceeded(for: 10)
     #expect(beginRun() == nil)
+  }
+
+  @Test func `a repair causes a run, unless two others came in the minute before`() throws {
+    receive(1)
+    try completeRun()
+
+    // The fifth repair shows that those without a run count too.
+    let pauses: [Duration] = [.seconds(1), .seconds(1), .seconds(50), .seconds(1), .seconds(30), .seconds(30)]
+    #expect(try pauses.map(repairFile) == [true, true, false, false, false, true])
+  }
+
+  @Test func `a run applies the stamp with which it began, and only if it succeeds`() throws {
+    receive(1)
+    let first = stamp
+    #expect(beginRun() == 1)
+    receive(0)
+    #expect(schedule.appliedStamp == nil)
+    schedule.runSucceeded(for: 1)
+    #expect(schedule.appliedStamp == first)
+
+    #expect(beginRun() == 0)
+    _ = failRun(for: 0)
+    #expect(schedule.appliedStamp == first)
+  }
+
+  @Test func `a later stamp that needs no run is applied at once, or with the run that is under way`() {
+    receive(1)
+    #expect(beginRun() == 1)
+    receive(1)
+    schedule.runSucceeded(for: 1)
+    #expect(schedule.appliedStamp == stamp)
+
+    receive(1)
+    #expect(schedule.appliedStamp == stamp)
+  }
+
+  @Test func `a return to the applied value counts neither during a run for another value, nor after its failure`()
+    throws
+  {
+    schedule = RunSchedule(hasFile: false)
+    receive(1)
+    try completeRun()
+    let applied = stamp
+    receive(0)
+    #expect(beginRun() == 0)
+
+    receive(1)
+    #expect(schedule.appliedStamp == applied)
+    _ = failRun(for: 0)
+    receive(1)
+    #expect(schedule.appliedStamp == applied)
+
+    try completeRun()
+    #expect(schedule.appliedStamp == stamp)
+  }
+
+  @Test func `after a repair, a write of the same value counts only once the command has run`() throws {
+    receive(1)
+    try completeRun()
+    let applied = stamp
+
+    _ = schedule.fileRepaired(at: now)
+    receive(1)
+    #expect(schedule.appliedStamp == applied)
+
+    try completeRun()
+    #expect(schedule.appliedStamp == stamp)
+  }
+
+  @Test func `a run that began while the file lacked the value applies nothing`() throws {
+    schedule.stampReceived(stamp, standingFor: nil)
+    #expect(beginRun() == stamp.value)
+    schedule.fileRecovered()
+    schedule.stampReceived(stamp, standingFor: stamp)
+    schedule.runSucceeded(for: stamp.value)
+    #expect(schedule.appliedStamp == nil)
+
+    try completeRun()
+    #expect(schedule.appliedStamp == stamp)
   }
 }

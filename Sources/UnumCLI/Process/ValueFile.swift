@@ -15,6 +15,18 @@ import Unum
 import UnumSystem
 
 final class ValueFile: Sendable {
+  /// What an update has come to.
+  enum Outcome {
+    /// The file holds the value, and nothing was wrong with it.
+    case current
+    /// The file holds the value again, after somebody had removed or changed it.
+    case repaired
+    /// The file holds the value, after the last attempt had failed.
+    case recovered
+    /// The file lacks the value.
+    case failed
+  }
+
   private struct State {
     var value: Int64?
     /// The owner and mode to keep: those of the file when it was last seen with the right content, or at the start.
@@ -58,34 +70,20 @@ final class ValueFile: Sendable {
   /// Why the file lacks the value; nil unless the last attempt has failed.
   var problem: String? { state.withLockedValue { $0.isFailing ? $0.message : nil } }
 
-  /// Writes the value, unless it is the one that was given last. Returns whether the file has it.
-  func write(_ value: Int64) -> Bool {
+  /// Writes the value if it is new, if the last attempt has failed, or if somebody has removed or changed the file.
+  func update(to value: Int64) -> Outcome {
     state.withLockedValue { state in
-      guard value != state.value else { return !state.isFailing }
-      // Adopt the file's present owner and mode, unless somebody else has changed its content.
-      let wasTamperedWith = differs(from: state.value)
-      if !wasTamperedWith, let status = regularFileStatus { state.original = status }
+      let isNew = value != state.value
+      let wasFailing = state.isFailing
+      // Adopt the file's owner and mode, which an administrator may have changed, unless its content was changed too.
+      let intactFile = differs(from: state.value) ? nil : regularFileStatus
+      if let intactFile { state.original = intactFile }
+      if !isNew, !wasFailing, intactFile != nil { return .current }
       state.value = value
       storeAndReport(value, &state)
-      return !state.isFailing
-    }
-  }
-
-  /// Writes the last value again if that has failed, or if somebody has removed or changed the file.
-  /// - Returns: whether the last attempt had failed, and this one has succeeded.
-  func repair() -> Bool {
-    state.withLockedValue { state in
-      guard let value = state.value else { return false }
-      let wasFailing = state.isFailing
-      if !wasFailing, let found = regularFileStatus, !differs(from: value) {
-        // The file is intact. Remember its owner and mode, which an administrator may have changed.
-        state.original = found
-        return false
-      }
-      storeAndReport(value, &state)
-      if state.isFailing { return false }
-      if !wasFailing { Terminal.printError("--file \(path): somebody removed or changed it; it holds \(value) again") }
-      return wasFailing
+      if state.isFailing { return .failed }
+      if wasFailing { return .recovered }
+      return isNew ? .current : .repaired
     }
   }
 

@@ -67,6 +67,25 @@ def test_systemd_is_told_ready_once_the_file_is_written(start_watch, systemd, fi
     assert file.read_text() == "1\n"
 
 
+# A file that somebody else removes
+
+REPAIRED = "unum: --file value: somebody removed or changed it; it holds 1 again"
+
+
+def test_a_repair_runs_the_command_but_not_for_ever(start_watch, file):
+    watch = start_watch("--file", "value", script="echo ran")
+    assert watch.next_line() == "ran"
+
+    for _ in range(2):
+        file.unlink()
+        assert [watch.next_line(), watch.next_line()] == [REPAIRED, "ran"]
+
+    for _ in range(2):
+        file.unlink()
+        assert watch.next_line().startswith(f"{REPAIRED}, but sh has not run")
+    assert file.read_text() == "1\n"
+
+
 # A directory that disappears
 
 
@@ -231,8 +250,8 @@ def test_a_damaged_file_is_restored_with_its_permissions(start_watch, tmp_path):
     create_file(file, permissions)
     unrelated_file = tmp_path / "unrelated"
     unrelated_file.write_text("untouched")
-    watch = start_watch("--file", file, script="echo ran")
-    assert watch.next_line() == "ran"
+    watch = start_watch("--file", file)
+    watch.await_file(1, path=file)
 
     def assert_restored():
         assert watch.next_line() == f"unum: --file {file}: somebody removed or changed it; it holds 1 again"

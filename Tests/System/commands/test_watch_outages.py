@@ -5,12 +5,13 @@ A watch without an address finds its node in the config file /etc/default/unum. 
 """
 
 import contextlib
+import shutil
 import time
 
 import pytest
 
+from unum_harness import alarms
 from unum_harness.commands import unum, write_secret
-from unum_harness.stamp import Stamp, generation_at
 from unum_harness.tools.notify_socket import NotifySocket
 from unum_harness.waiting import DEFAULT_TIMEOUT, until
 
@@ -41,22 +42,57 @@ def add_setting(host, setting):
     host.run(f"echo {setting} >> /etc/default/unum")
 
 
-def test_a_watch_follows_a_cluster_that_has_lost_its_value(host, spawn, file):
-    node = host.start("--size", "1")
-    lost_generation = generation_at(time.time() + 3600)
-    node.ask(f"POST /notify/1/{lost_generation}")
-    watch = spawn(f"watch --file {file}", host.nsenter)
+def test_a_watch_keeps_a_lost_value_and_fails_until_the_next_write(host, spawn, file, systemd):
+    node = host.start("--size", "1").await_writable()
+    node.write(1)
+    watch = spawn(f"watch --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
     await_value(file, 1)
 
     # The node has no disk, so a restart resets it to the initial value.
     node.start()
-    await_value(file, 42)
-    assert "the cluster has lost" in watch.output()
+    alarms.await_raised(node, "watch_failing")
+    assert file.read_text() == "1\n"
+    assert "Write the value again, or restart the watch" in watch.output()
+    until(lambda: "behind this watch" in systemd.receive())
 
-    # The watch accepts a lower generation than the one that it has seen before.
-    write = unum("set 0 --etag", wrapper=host.nsenter)
-    assert Stamp.parse(write.stdout).generation < lost_generation
+    node.write(0)
     await_value(file, 0)
+    alarms.await_ended(node, "watch_failing")
+    systemd.await_message(STATUS_CLEARED)
+
+
+def test_a_watch_ends_the_timer_of_a_lost_write_and_goes_on_failing(host, spawn, file, systemd):
+    node = host.start("--size", "1").await_writable()
+    spawn(f"watch --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
+    seconds = 10
+    written_at = time.monotonic()
+    assert node.ask(f"POST /set/1?for={seconds}s&then=7").status == 200
+    await_value(file, 1)
+
+    node.start()
+
+    until(lambda: file.read_text() == "7\n", timeout=seconds + DEFAULT_TIMEOUT)
+    assert time.monotonic() - written_at >= seconds
+    # The watch opens new streams at the restarted node, and must still say that it fails.
+    node.start()
+    alarms.await_raised(node, "watch_failing")
+
+
+def test_a_watch_follows_voters_that_have_started_over(host, spawn, file):
+    lost = host.start("--voters", "a", name="a", disk=True).await_writable()
+    for _ in range(5):
+        lost.write(0)
+    spawn(f"watch --file {file}", host.nsenter)
+    await_value(file, 0)
+
+    lost.kill()
+    shutil.rmtree(lost.directory / "data")
+    node = lost.start().await_writable()
+
+    # Voters count by one, so both writes have lower generations than the watch's stamp.
+    for value in (1, 2):
+        node.write(value)
+        await_value(file, value)
 
 
 def test_a_watch_without_a_node_tells_systemd_that_it_has_started_and_why_it_fails(host, spawn, file, systemd):
@@ -206,3 +242,24 @@ def test_a_watch_refuses_another_cluster_at_the_same_address(host, spawn, file):
 
     until(lambda: "does not belong to the cluster" in watch.output())
     assert file.read_text() == "42\n"
+
+
+def test_without_tls_a_second_stream_carries_the_token_at_once_if_the_first_has_needed_it(host, spawn, file, tmp_path):
+    """Otherwise a balancer that takes turns could give its connected node only the tries without the token."""
+    token_file = write_secret(tmp_path / "token", READ_TOKEN)
+    fields = "Unum-State: cut_off\r\nUnum-Cluster: unum\r\nConnection: close\r\n"
+    denial = f"HTTP/1.1 401 Unauthorized\r\n{fields}WWW-Authenticate: Bearer\r\nContent-Length: 0\r\n\r\n"
+    stream = f'HTTP/1.1 200 OK\r\n{fields}\r\nevent: value\ndata: {{"generation":1,"value":1}}\n\n'
+    had_token = []
+
+    with host.socket() as balancer, contextlib.ExitStack() as connections:
+        balancer.bind(("10.0.0.1", 8080))
+        balancer.listen()
+        balancer.settimeout(DEFAULT_TIMEOUT)
+        spawn(f"watch 10.0.0.1 --token-file {token_file} --file {file}", host.nsenter)
+        for response in denial, stream, stream:
+            connection = connections.enter_context(balancer.accept()[0])
+            had_token.append(b"Bearer" in connection.recv(4096))
+            connection.sendall(response.encode())
+
+    assert had_token == [False, True, True]

@@ -34,15 +34,22 @@ final class ExecRunner: Sendable {
     return lastProblem.withLockedValue { $0 }
   }
 
-  func stampReceived(_ stamp: Stamp) {
-    schedule.withLockedValue { $0.stampReceived(stamp) }
-    wakeups.continuation.yield()
+  /// See `RunSchedule.appliedStamp`.
+  var appliedStamp: Stamp? { schedule.withLockedValue { $0.appliedStamp } }
+
+  func stampReceived(_ stamp: Stamp, standingFor wholeStamp: Stamp?) {
+    updateSchedule { $0.stampReceived(stamp, standingFor: wholeStamp) }
   }
 
   /// Runs the command once more, because its last run may have read an old value from the `--file`.
-  func repeatRun() {
-    schedule.withLockedValue { $0.fileRecovered() }
-    wakeups.continuation.yield()
+  func fileRecovered() { updateSchedule { $0.fileRecovered() } }
+
+  /// Runs the command once more, unless the `--file` is repaired too often. Returns whether it will.
+  func fileRepaired() -> Bool { updateSchedule { $0.fileRepaired(at: .now) } }
+
+  private func updateSchedule<Value>(_ change: (inout RunSchedule) -> Value) -> Value {
+    defer { wakeups.continuation.yield() }
+    return schedule.withLockedValue(change)
   }
 
   /// Runs the command as often as needed, until the task is cancelled.
@@ -66,8 +73,8 @@ final class ExecRunner: Sendable {
         } else {
           Terminal.printError("\(command.name) succeeded, for the value \(stamp.value)", level: .info)
           lastProblem.withLockedValue { $0 = nil }
-          await afterSuccess()
           schedule.withLockedValue { $0.runSucceeded(for: stamp.value) }
+          await afterSuccess()
         }
       }
     }

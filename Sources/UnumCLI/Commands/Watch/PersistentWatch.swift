@@ -17,20 +17,26 @@ final class PersistentWatch: Sendable {
   let name: String?
   private let addresses: [String]
   private let trust: TrustOptions
+  private let appliedStamp: AppliedStamp
   private let searchWorker = BlockingWorker()
   /// The cluster whose values the watch has passed on. The watch stays with it, even if /etc/default changes.
   private let followedCluster = NIOLockedValueBox<String?>(nil)
   private let outage = NIOLockedValueBox<String?>(nil)
   private let setupProblem = NIOLockedValueBox<String?>(nil)
+  private let lagWarning = NIOLockedValueBox<String?>(nil)
 
-  init(_ addresses: [String], name: String?, trust: TrustOptions) {
+  init(_ addresses: [String], name: String?, trust: TrustOptions, reporting appliedStamp: AppliedStamp) {
     self.name = name
     self.addresses = addresses
     self.trust = trust
+    self.appliedStamp = appliedStamp
   }
 
   /// Why no values arrive; nil while a node serves the watch.
   var problem: String? { setupProblem.withLockedValue { $0 } ?? outage.withLockedValue { $0 } }
+
+  /// The warning that stands while the watch keeps a value which the connected nodes lack.
+  var lag: String? { lagWarning.withLockedValue { $0 } }
 
   /// Passes on each stamp, until the task is cancelled.
   func run(failureReport: @escaping @Sendable () -> String?, _ onStamp: @escaping @Sendable (Stamp) async -> Void)
@@ -107,19 +113,32 @@ final class PersistentWatch: Sendable {
     watch.retriesAtStart = true
     watch.failureReport = failureReport
     watch.isReaderWorking = { WatchHealth.hasSucceeded }
+    watch.appliedStamp = appliedStamp
+    // The next client's watch would not report the end of this one's warning.
+    defer { lagWarning.withLockedValue { $0 = nil } }
     for try await event in watch {
       let warning = await setup.warning(in: event)
       if let warning { Terminal.printError(warning) }
       if event == .recovered { Terminal.printError(ValueWatch.recovery, level: .notice) }
-      switch event {
-      case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = warning }
-      case .warning, .value, .recovered:
-        outage.withLockedValue { $0 = nil }
-        setupProblem.withLockedValue { $0 = nil }
-      }
+      updateProblems(after: event, warning: warning)
       guard case .value(let stamp) = event else { continue }
       followedCluster.withLockedValue { $0 = client.cluster }
       await onStamp(stamp)
+    }
+  }
+
+  private func updateProblems(after event: ValueWatch.Event, warning: String?) {
+    switch event {
+    case .warning(.noResponse), .warning(.refused): outage.withLockedValue { $0 = warning }
+    case .warning, .value, .recovered:
+      outage.withLockedValue { $0 = nil }
+      setupProblem.withLockedValue { $0 = nil }
+    }
+    switch event {
+    case .warning(.behind): lagWarning.withLockedValue { $0 = warning }
+    case .warning, .recovered: lagWarning.withLockedValue { $0 = nil }
+    // A value from a cut-off node, or the end of a timer, leaves the connected nodes behind.
+    case .value: break
     }
   }
 }

@@ -11,7 +11,7 @@ struct WatchCommand: AsyncParsableCommand {
     commandName: "watch", abstract: "Print the value and each new one, or act on them.",
     discussion: """
       Follows all addresses at once, and warns on standard error while the value may be stale. If the cluster loses a \
-      write or starts over, the watch goes back to the cluster's value after five seconds.
+      write or starts over, the watch keeps its value until a later write, and warns after five seconds.
 
       The --exec command gets UNUM_VALUE, UNUM_GENERATION and UNUM_PREVIOUS (the value of its last successful run). \
       Runs never overlap, and each gets the newest value. A failed run is retried.
@@ -162,7 +162,8 @@ struct WatchCommand: AsyncParsableCommand {
   private func applyValues(
     bit: Int?, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
-    let watch = PersistentWatch(addresses, name: name, trust: options.trust)
+    let applier = ValueApplier(bit: bit, file: file, command: command)
+    let watch = PersistentWatch(addresses, name: name, trust: options.trust, reporting: applier.appliedStamp)
     let health = WatchHealth(watch: watch, file: file, command: command)
     var trapped: [UnixSignal] = [.sigterm, .sigint, .sigquit]
     if !CurrentProcess.ignoresHangUps { trapped.append(.sighup) }
@@ -175,24 +176,13 @@ struct WatchCommand: AsyncParsableCommand {
           return
         }
       }
-      tasks.addTask {
-        try await watch.run(failureReport: health.failureReport) { wholeStamp in
-          let stamp = wholeStamp.narrowed(to: bit)
-          // The file comes first, so that the command may read it.
-          let isWritten = file?.write(stamp.value) == true
-          if let command {
-            command.stampReceived(stamp)
-          } else if isWritten {
-            await WatchHealth.reportSuccess()
-          }
-        }
-      }
-      tasks.addTask { try await Self.runUpkeep(file: file, command: command) }
+      tasks.addTask { try await watch.run(failureReport: health.failureReport) { await applier.stampReceived($0) } }
+      tasks.addTask { try await Self.runUpkeep(of: applier) }
       if let manager = SystemdNotifier.current {
         tasks.addTask { try await health.reportStatus(to: manager) }
       }
       if let command {
-        tasks.addTask { await command.run(afterSuccess: WatchHealth.reportSuccess) }
+        tasks.addTask { await applier.run(command) }
       }
       defer { tasks.cancelAll() }
       try await tasks.next()
@@ -200,27 +190,11 @@ struct WatchCommand: AsyncParsableCommand {
   }
 
   /// Reaps zombies and repairs the file regularly, until the task is cancelled.
-  private static func runUpkeep(file: ValueFile?, command: ExecRunner?) async throws {
+  private static func runUpkeep(of applier: ValueApplier) async throws {
     while true {
       try await Task.sleep(for: upkeepInterval)
       ProcessSpawner.shared.reapOrphans()
-      guard let file else { continue }
-      let hasRecovered = file.repair()
-      guard hasRecovered else { continue }
-      if let command {
-        command.repeatRun()
-      } else {
-        await WatchHealth.reportSuccess()
-      }
+      await applier.checkFile()
     }
-  }
-}
-
-extension Stamp {
-  /// The stamp with only this bit as its value, 0 or 1; without a bit, the whole stamp.
-  fileprivate func narrowed(to bit: Int?) -> Stamp {
-    guard let bit else { return self }
-    let value: Int64 = isOn(bit: bit) ? 1 : 0
-    return Stamp(generation: generation, value: value)
   }
 }

@@ -34,7 +34,7 @@ struct WatchHealth: Sendable {
     name = "\(SecretRedactor.redacted(label)) on \(Machine.hostName), process \(CurrentProcess.identifier)"
   }
 
-  private var isFailing: Bool { command?.problem != nil || file?.problem != nil }
+  private var isFailing: Bool { watch.lag != nil || command?.problem != nil || file?.problem != nil }
 
   /// What to report to the nodes: the watch's name while it is failing, and otherwise nil. The report omits the cause,
   /// because the watch must reopen its streams whenever the report changes.
@@ -61,7 +61,7 @@ struct WatchHealth: Sendable {
   }
 
   private func statusMessage(isStartOverdue: Bool) -> String {
-    let allProblems = [watch.problem, command?.problem, file?.problem].compactMap(\.self)
+    let allProblems = [watch.problem, watch.lag, command?.problem, file?.problem].compactMap(\.self)
     var status = allProblems.joined(separator: ". ")
     if isStartOverdue, status.isEmpty { status = "still waiting for the value, or for the end of the first run" }
     let text = UntrustedText.visible(SecretRedactor.redacted(status), limit: .max)
