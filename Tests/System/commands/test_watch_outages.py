@@ -61,21 +61,23 @@ def test_a_watch_keeps_a_lost_value_and_fails_until_the_next_write(host, spawn, 
     systemd.await_message(STATUS_CLEARED)
 
 
-def test_a_watch_ends_the_timer_of_a_lost_write_and_goes_on_failing(host, spawn, file, systemd):
+def test_a_watch_ends_the_timer_of_a_lost_write_and_goes_on_failing(host, spawn, file):
     node = host.start("--size", "1").await_writable()
-    spawn(f"watch --file {file}", host.nsenter, NOTIFY_SOCKET=systemd.address)
-    seconds = 10
+    spawn(f"watch --file {file}", host.nsenter)
+    # The timer outlasts the node's restart, and the five seconds before the watch fails.
+    seconds = 12
     written_at = time.monotonic()
     assert node.ask(f"POST /set/1?for={seconds}s&then=7").status == 200
     await_value(file, 1)
 
     node.start()
+    alarms.await_raised(node, "watch_failing")
 
     until(lambda: file.read_text() == "7\n", timeout=seconds + DEFAULT_TIMEOUT)
     assert time.monotonic() - written_at >= seconds
-    # The watch opens new streams at the restarted node, and must still say that it fails.
-    node.start()
-    alarms.await_raised(node, "watch_failing")
+    # A long poll gives a faulty watch the time to withdraw its report, and shows that the node's value stays.
+    assert node.ask(f"GET /get?after={node.etag()}&wait=2s").status == 204
+    assert "watch_failing" in alarms.raised(node)
 
 
 def test_a_watch_follows_voters_that_have_started_over(host, spawn, file):
