@@ -169,7 +169,7 @@ let package = Package(
       name: "UnumCLITests",
       dependencies: [
         "TestHelpers", "Unum", "UnumCLI", "UnumClient", "UnumCore", "UnumHTTP", "UnumSystem", "UnumText", logging, nio,
-        nioPosix, system,
+        nioHTTP, nioPosix, system,
       ],
       swiftSettings: strict),
     .testTarget(

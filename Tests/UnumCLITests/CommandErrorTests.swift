@@ -1,5 +1,6 @@
-// The `reason` that a failed command gives to scripts.
+// The `reason` and the exit status that a failed command gives to scripts.
 
+import NIOHTTP1
 import Testing
 
 @testable import UnumCLI
@@ -14,6 +15,25 @@ struct CommandErrorTests {
     let body = #"{"detail":"","reason":"\#(reason.rawValue)"}"#
     let head = NodeHeaders(state: .ready, cluster: "shop")
     return NodeError(node, .refused(NodeRefusal(status: reason.status, body: body, head: head)))
+  }
+
+  private static func proxy(_ status: HTTPResponseStatus) -> NodeError {
+    NodeError(node, foreignResponse: HTTPResponseHead(version: .http1_1, status: status), to: ClientRequest("get"))
+  }
+
+  @Test(arguments: [
+    ([proxy(.forbidden)], "forbidden", 1),
+    ([proxy(.unauthorized), proxy(.proxyAuthenticationRequired)], "forbidden", 1),
+    ([refusal(.forbidden)], "forbidden", 1),
+    ([refusal(.tokenNeeded), proxy(.forbidden)], "forbidden", 1),
+    ([proxy(.forbidden), down], "unavailable", 2),
+    ([proxy(.badGateway)], "unavailable", 2),
+  ])
+  func `a command is forbidden if every address refuses`(failures: [NodeError], reason: String, status: Int) {
+    let error = CommandError(StoreError(afterAll: failures), detail: "")
+
+    #expect(error.reason == reason)
+    #expect(error.exitCode.rawValue == Int32(status))
   }
 
   @Test(arguments: [

@@ -64,6 +64,14 @@ extension NodeError {
     return refusal.head.lacksToken ? .missing : .refused
   }
 
+  /// Whether a proxy has refused this client, with 401, 403 or 407.
+  package var isDeniedByProxy: Bool {
+    switch proxyRefusal {
+    case .wantsCredentials, .forbids: true
+    case .redirects, nil: false
+    }
+  }
+
   /// Whether a node has responded at this address, if only to refuse.
   package var isFromNode: Bool { head != nil }
   /// Whether a wrong address or a wrong cluster name could explain the failure.

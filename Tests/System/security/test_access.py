@@ -4,6 +4,7 @@ A stamp is written as "generation.value". A new node holds 0.42. `await_writable
 (`/notify/<value>/<generation>`) offers a node a stamp, which the node takes if it is greater than its own.
 """
 
+import json
 import re
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from unum_harness.client import ACCEPT_JSON, Problem, request
 from unum_harness.commands import ExitStatus, assert_fails, run, unum
 from unum_harness.project import PROGRAM
+from unum_harness.tools.nginx import start_nginx
 from unum_harness.waiting import until
 
 TOKENS = {scope: scope.ljust(24, "x") for scope in ("read", "write", "admin")}
@@ -463,3 +465,18 @@ def test_the_host_of_an_absolute_target_overrides_the_host_header(node):
 
 def test_a_monitor_that_looks_like_a_browser_may_probe_with_any_host_name(node):
     assert statuses(node, ["GET /livez", "GET /readyz"], FIREFOX, host="evil.example") == {200}
+
+
+# Proxies
+
+
+@pytest.mark.parametrize("status", [401, 403])
+def test_a_command_that_a_proxy_refuses_says_forbidden(network, tmp_path, status):
+    host = network.host("10.0.0.1/24")
+    start_nginx(host, tmp_path, f"listen 8080; return {status};")
+
+    for command in "get", "set 1", "members", "history", "status", "health", "watch":
+        result = unum(f"{command} --json 10.0.0.1", wrapper=host.nsenter)
+
+        assert result.returncode == ExitStatus.FAILURE, command
+        assert json.loads(result.stdout)["reason"] == "forbidden", command
