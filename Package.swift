@@ -69,7 +69,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-    .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.30.0"),
+    .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.31.0"),
     .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
     .package(url: "https://github.com/apple/swift-http-types", from: "1.4.0"),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
@@ -162,7 +162,7 @@ let package = Package(
       name: "UnumClientTests",
       dependencies: [
         "SocketFixtures", "TestHelpers", "Unum", "UnumClient", "UnumCore", "UnumHTTP", httpClient, lifecycle, locks,
-        logging, nio, nioPosix,
+        logging, nio, nioPosix, nioSSL,
       ],
       swiftSettings: strict),
     .testTarget(

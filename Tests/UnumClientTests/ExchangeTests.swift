@@ -16,7 +16,7 @@ import Testing
     let node = try await FakeNode(.hold(""))
     let endpoint = try Endpoint("https://\(node.address)")
     let pool = ConnectionPool(HTTPClient.Configuration(certificateVerification: .none), on: FakeNode.loop.next())
-    let client = pool.client(trusting: nil, connectTime: httpClientTimeout)
+    let client = pool.client(for: endpoint, trusting: nil, connectTime: httpClientTimeout)
     defer { withExtendedLifetime(node) {} }
     return await withCheckedContinuation { continuation in
       let exchange = Exchange(

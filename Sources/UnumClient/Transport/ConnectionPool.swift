@@ -54,11 +54,17 @@ final class ConnectionPool: Sendable {
     }
   }
 
+  /// What `HTTPClient` cannot set for one request, so that each combination needs its own client.
+  private struct Settings: Hashable {
+    let connectTime: Duration
+    /// The DNS name that the server's certificate must have.
+    let serverName: String?
+  }
+
   private struct State {
     var authorities: [NIOSSLCertificate]?
-    /// The clients that trust these authorities, by connect timeout. Each timeout needs its own client, because
-    /// `HTTPClient` cannot set it per request.
-    var clients: [Duration: Client] = [:]
+    /// The clients that trust these authorities.
+    var clients: [Settings: Client] = [:]
   }
 
   private let configuration: HTTPClient.Configuration
@@ -81,6 +87,8 @@ final class ConnectionPool: Sendable {
     configuration.timeout.read = nil
     var tls = given.tlsConfiguration ?? .makeClientConfiguration()
     tls.verifySignatureAlgorithms = tls.verifySignatureAlgorithms ?? Self.signatures
+    // While we waited for the server's `close_notify`, the kernel could still deliver a write that we have given up on.
+    tls.shutdownTimeout = .zero
     configuration.tlsConfiguration = tls
     self.configuration = configuration
     self.loop = loop
@@ -97,20 +105,23 @@ final class ConnectionPool: Sendable {
   /// ended.
   ///
   /// Rejected: TLS settings for each request. An `HTTPClient` keeps a pool for each such setting until it shuts down.
-  func client(trusting authorities: [NIOSSLCertificate]?, connectTime: Duration) -> Client {
-    state.withLockedValue { state in
+  func client(for node: Endpoint, trusting authorities: [NIOSSLCertificate]?, connectTime: Duration) -> Client {
+    let checksName = node.isSecure && configuration.tlsConfiguration?.certificateVerification == .fullVerification
+    let settings = Settings(connectTime: connectTime, serverName: checksName ? node.hostName : nil)
+    return state.withLockedValue { state in
       if state.authorities != authorities { state = State(authorities: authorities) }
-      if let client = state.clients[connectTime], client.isOpen { return client }
+      if let client = state.clients[settings], client.isOpen { return client }
       var configuration = self.configuration
       if let authorities { configuration.tlsConfiguration?.trustRoots = .certificates(authorities) }
       // A connection attempt must time out when its request does. Otherwise the next request would wait for that
       // attempt, while the kernel repeats its SYN at growing intervals. The margin lets the exchange's own deadline
       // come first. The attempt of a cancelled probe also runs until then, because it cannot be cancelled.
       configuration.timeout.connect = TimeAmount(connectTime) + .milliseconds(250)
+      configuration.prepareConnections(to: settings.serverName)
       let http = HTTPClient(eventLoopGroup: loop, configuration: configuration)
       let limit = configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit
       let client = Client(http, connectionLimit: limit, among: openClients)
-      state.clients[connectTime] = client
+      state.clients[settings] = client
       return client
     }
   }
@@ -133,4 +144,37 @@ final class ConnectionPool: Sendable {
 
   /// Whether we must look this host up ourselves. With a proxy or a `dnsOverride`, we need not.
   func needsLookup(of host: String) -> Bool { configuration.proxy == nil && configuration.dnsOverride[host] == nil }
+}
+
+extension HTTPClient.Configuration {
+  /// Prepares each new connection before its first request. Despite its name, the debug initializer is the only hook
+  /// for that, and it runs in all builds.
+  fileprivate mutating func prepareConnections(to serverName: String?) {
+    let callersInitializer = http1_1ConnectionDebugInitializer
+    http1_1ConnectionDebugInitializer = { channel in
+      if let serverName, channel.hasCertificate(forOtherNameThan: serverName) {
+        // The HTTP client leaves the channel open, and traps if it hears of the close before it hears of the failure.
+        channel.eventLoop.execute { channel.close(promise: nil) }
+        return channel.eventLoop.makeFailedFuture(NIOSSLExtraError.failedToValidateHostname)
+      }
+      channel.resetOnClose()
+      return callersInitializer?(channel) ?? channel.eventLoop.makeSucceededVoidFuture()
+    }
+  }
+}
+
+extension Channel {
+  /// Sets `SO_LINGER` to 0. After an orderly close, the kernel would go on sending a write that we have given up on,
+  /// even if our process is gone. The reset loses nothing else, because we close only when we want no more bytes.
+  fileprivate func resetOnClose() {
+    // This fails only if the channel is closed already.
+    _ = (self as? any SocketOptionProvider)?.setSoLinger(.init(l_onoff: 1, l_linger: 0))
+  }
+
+  fileprivate func hasCertificate(forOtherNameThan name: String) -> Bool {
+    // With Apple's Network framework there is no such handler, and the system checks the name.
+    guard let tls = try? pipeline.syncOperations.handler(type: NIOSSLHandler.self) else { return false }
+    guard let certificate = tls.peerCertificate else { return true }
+    return certificate.hasOnlyMatchedAddress(of: name)
+  }
 }

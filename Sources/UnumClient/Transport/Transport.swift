@@ -130,7 +130,7 @@ final class Transport: Sendable {
     let exchange = Exchange(
       node, request, connectTime: connectTime, timeout: request.timeout ?? timeout, probe: connectionProbe(of: node),
       onPart: onPart, onEnd: onEnd)
-    let client = pool(of: node).client(trusting: credentials.authorities, connectTime: connectTime)
+    let client = pool(of: node).client(for: node, trusting: credentials.authorities, connectTime: connectTime)
     let token = node.withholdsToken ? nil : credentials.token
     return exchange.start(token: token, with: client, on: loop)
   }

@@ -5,6 +5,7 @@ A stamp is written as "generation.value". A new node holds 0.42.
 
 import dataclasses
 import functools
+import json
 import re
 import select
 import signal
@@ -537,6 +538,21 @@ def test_history_verifies_members_under_the_name_that_the_user_gave(network, tmp
     assert result.returncode == ExitStatus.SUCCESS, result.stderr
 
 
+def test_history_takes_a_members_certificate_for_its_address_only_under_that_address(network, tmp_path, ca_file):
+    options = ["--https", "0.0.0.0", *tls_options(tmp_path), "--token-file"]
+    member_tokens = write_secret(tmp_path / "member-tokens", f"admin other-{TOKEN}")
+    token_file = write_secret(tmp_path / "tokens", f"admin {TOKEN}")
+    network.host("10.0.0.1/24").start(*options, member_tokens, name="elsewhere")
+    node = network.host("10.0.0.2/24").start(*options, token_file, "--join", "10.0.0.1")
+    until(lambda: len(node.alive_addresses()) == 2)
+
+    result = unum(f"history --json --ca-file {ca_file} --token-file {token_file}", wrapper=node.host.nsenter)
+
+    by_name, by_address = json.loads(result.stdout)["failures"]
+    assert by_name["cause"] == "the certificate of https://elsewhere:8443 (10.0.0.1) is for another name"
+    assert by_address["cause"] == "https://10.0.0.1:8443 refused the token"
+
+
 def test_history_sends_no_token_to_the_http_port_of_a_member_with_tls(network, tmp_path):
     token_file = write_secret(tmp_path / "tokens", f"admin {TOKEN}")
     remote_host = network.host("10.0.0.1/24")
@@ -611,6 +627,29 @@ def test_commands_verify_the_host_name(start_tls, ca_file):
         error = assert_fails(result, ExitStatus.NO_RESPONSE)
         assert "is for another name" in error
         assert "subjectAltName" in error
+
+
+@pytest.mark.parametrize(
+    "names, status, value",
+    [
+        (["10.0.0.1"], ExitStatus.NO_RESPONSE, "42"),
+        (["other.example.com", "10.0.0.1"], ExitStatus.NO_RESPONSE, "42"),
+        (["switch.example.com", "10.0.0.1"], ExitStatus.SUCCESS, "5"),
+        (["*.example.com", "10.0.0.1"], ExitStatus.SUCCESS, "5"),
+    ],
+)
+def test_a_name_matches_only_a_name_and_not_the_address_behind_it(network, tmp_path, ca_file, names, status, value):
+    certificate = Certificate(*names, issuer=AUTHORITY)
+    host = network.host("10.0.0.1/24")
+    host.set_names({"switch.example.com": ["10.0.0.1"]})
+    node = host.start("--https", "0.0.0.0", *tls_options(tmp_path, certificate.chain, certificate.key_text()))
+    node.await_writable()
+
+    result = unum(f"set 5 --ca-file {ca_file} https://switch.example.com:8443", wrapper=host.nsenter)
+
+    assert result.returncode == status
+    assert ("is for another name" in result.stderr) == (status != ExitStatus.SUCCESS)
+    assert node.value() == value
 
 
 def test_commands_verify_the_certificate_authority(start_tls, tmp_path):
