@@ -584,6 +584,34 @@ def test_a_write_that_gets_no_connection_times_out_and_is_never_sent(start, brow
     assert node.stamp() == before
 
 
+# Stands for a node to which each write with a sending time looks late. `sendingTimes` has null for the other writes.
+REFUSE_WRITES_WITH_A_TIME = """
+  window.sendingTimes = [];
+  const realFetch = fetch;
+  fetch = async (path, options) => {
+    const sentAt = new Headers(options.headers).get("Unum-Sent");
+    if (options.method === "POST") sendingTimes.push(sentAt);
+    return sentAt ? Response.json({ reason: "stalled" }, { status: 503 }) : realFetch(path, options);
+  };
+"""
+
+
+def test_a_write_says_when_it_was_sent_and_is_repeated_without_that_if_it_looks_late(start, browse):
+    node = start().await_writable()
+    page = browse(node.url)
+    page.await_writable()
+    page.execute_script(REFUSE_WRITES_WITH_A_TIME)
+    before = time.time()
+
+    page.write(1)
+    until(lambda: page.receipt.text.startswith("Written"))
+
+    first, second = page.execute_script("return sendingTimes")
+    assert int(before) <= int(first) / 1e6 <= time.time()
+    assert second is None
+    assert node.value() == "1"
+
+
 def test_the_page_says_when_its_node_is_gone_and_is_healthy_again_when_it_returns(network, browse):
     node = network.join("10.0.0.1/24").start()
     page = browse(node.url)

@@ -32,12 +32,12 @@ async function ask(path, options = {}) {
   if (token) headers.Authorization = `Bearer ${token}`;
   // Without a deadline, a browser that has no free connection would queue a write and send it at any later time.
   const response = await fetch(base + path, { signal: AbortSignal.timeout(maximumSilence), ...options, headers });
-  if (isDenied(response)) {
-    const problem = await response.clone().json().catch(() => ({}));
-    askForToken(token, response.status, problem);
-  }
+  if (isDenied(response)) askForToken(token, response.status, await problemOf(response));
   return response;
 }
+
+/** The details of an error, which a proxy's error page lacks. The response can still be read afterwards. */
+const problemOf = response => response.clone().json().catch(() => ({}));
 
 function askForToken(refusedToken, status, { reason, detail }) {
   const needsTLS = reason === "tls_needed";
@@ -203,6 +203,15 @@ function showWriteResult(response, result) {
   if (response.ok || result.reason === "too_few_copies") byId("write").reset();
 }
 
+/** A node refuses a write that arrives long after its sending time, because we may have given up on it by then. */
+async function sendWrite(path, headers) {
+  const sentAtMicroseconds = Date.now() * 1000;
+  const response = await ask(path, { method: "POST", headers: { ...headers, "Unum-Sent": sentAtMicroseconds } });
+  if (response.ok || (await problemOf(response)).reason !== "stalled") return response;
+  // We are still waiting. With a slow path or a wrong clock, a new sending time would look late too.
+  return ask(path, { method: "POST", headers });
+}
+
 async function write(event) {
   event.preventDefault();
   const button = event.submitter?.id;
@@ -216,7 +225,7 @@ async function write(event) {
   const headers = isSwap ? { "If-Match": `"${expectedStamp}"` } : {};
   showReceipt("Writing …");
   try {
-    const response = await ask(path, { method: "POST", headers });
+    const response = await sendWrite(path, headers);
     showWriteResult(response, await response.json());
   } catch {
     const advice = isSwap ? "It is safe to press the same button again." : "If you write again, both may take effect.";
