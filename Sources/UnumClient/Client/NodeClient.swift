@@ -39,7 +39,7 @@ extension ClusterClient {
   ///   - ip: the IP address of the node's host, in place of a look-up.
   package func member(at address: String, ip: String) -> NodeClient? {
     guard var node = try? Endpoint(address) else { return nil }
-    node.withholdsToken = !node.isSecure
+    node.isFromMemberList = true
     if let host = node.hostToResolve { node = node.pinned(to: ip, with: transport.connections.pinning(host, to: ip)) }
     return NodeClient(node: node, client: self)
   }

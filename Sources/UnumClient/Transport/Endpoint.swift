@@ -33,8 +33,8 @@ struct Endpoint: Identifiable, Sendable {
   private(set) var pin: (ip: String, connections: ConnectionPool)?
   /// Whether connections stay on this machine. That includes connections to `0.0.0.0` and `::`.
   let isLoopback: Bool
-  /// Whether requests go without the token, because a program other than Unum may be listening at this address.
-  var withholdsToken = false
+  /// Whether the address comes from the member list, and not from the user.
+  var isFromMemberList = false
   private let base: URLComponents
   /// The base URL as text, without a trailing slash.
   private let baseText: String
@@ -132,6 +132,9 @@ struct Endpoint: Identifiable, Sendable {
   }
 
   var isSecure: Bool { base.scheme == "https" }
+  /// Whether a request goes without the token first. Without TLS, nothing shows who listens at the address, and the
+  /// user may have forgotten `https://`. Only a loopback address that the user has given is exempt.
+  var withholdsToken: Bool { !isSecure && (isFromMemberList || !isLoopback) }
   /// The host's name or IP address, without brackets.
   var host: String { (base.host ?? "").filter { !"[]".contains($0) } }
   /// The host's DNS name; nil if the host is an IP literal.

@@ -64,6 +64,13 @@ extension NodeError {
     return refusal.head.lacksToken ? .missing : .refused
   }
 
+  /// Whether the address should get the token that we have withheld. A proxy that checks tokens may ask for it too, but
+  /// only at an address that the user has given.
+  func asksForToken(at node: Endpoint) -> Bool {
+    if tokenFault != nil { return true }
+    return cause == .notANode(status: 401) && !node.isFromMemberList
+  }
+
   /// Whether a proxy has refused this client, with 401, 403 or 407.
   package var isDeniedByProxy: Bool {
     switch proxyRefusal {

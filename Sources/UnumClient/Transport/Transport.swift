@@ -33,24 +33,20 @@ final class Transport: Sendable {
   /// because a user who raises that probably has a slow network.
   private var connectTime: Duration { max(.seconds(2), timeout * 0.4) }
 
-  /// Sends a request, and returns the node's whole response. It sends the request again in two cases, in which the node
-  /// has certainly done nothing.
+  /// Sends a request, and returns the node's whole response. It sends a write again that the node has refused because
+  /// it could not know that we still wait.
   func send(_ request: ClientRequest, to node: Endpoint) async throws(NodeError) -> ClientResponse {
     let deadline = ContinuousClock.now + (request.timeout ?? timeout)
-    var node = node
+    var request = request
     var resends = 0
     while true {
       do throws(NodeError) {
         return try await sendOnce(request, to: node)
       } catch {
-        if error.reason == .stalled, resends < Self.maximumResends, .now < deadline {
-          // The node could not know that we still wait.
-          resends += 1
-        } else if error.tokenFault != nil, node.withholdsToken, hasToken {
-          node.withholdsToken = false
-        } else {
-          throw error
-        }
+        guard error.reason == .stalled, resends < Self.maximumResends, .now < deadline else { throw error }
+        resends += 1
+        // With a slow path or a wrong clock, each new sending time would look late too.
+        request.hasSendingTime = false
       }
     }
   }
@@ -114,7 +110,10 @@ final class Transport: Sendable {
     }
   }
 
-  /// Begins an exchange, and returns a function that cancels it.
+  /// Begins a request, and returns a function that cancels it.
+  ///
+  /// If the address gets no token at first, a 401 starts a second exchange with the token. We do not remember that for
+  /// later requests, because another server may have the address by then.
   func start(
     _ request: ClientRequest, to node: Endpoint, onPart: @escaping @Sendable (Exchange.Part) throws -> Void,
     onEnd: @escaping @Sendable (NodeError?) -> Void
@@ -123,6 +122,23 @@ final class Transport: Sendable {
       onEnd(failure)
       return {}
     }
+    guard node.withholdsToken, hasToken, !request.sendsTokenAtOnce else {
+      return startExchange(request, with: node, sendsToken: true, onPart: onPart, onEnd: onEnd)
+    }
+    let exchanges = ExchangeGroup()
+    exchanges.add(
+      startExchange(request, with: node, sendsToken: false, onPart: onPart) { [self] failure in
+        guard let failure, failure.asksForToken(at: node), !exchanges.isCancelled else { return onEnd(failure) }
+        request.onTokenNeeded?()
+        exchanges.add(startExchange(request, with: node, sendsToken: true, onPart: onPart, onEnd: onEnd))
+      })
+    return { exchanges.cancel() }
+  }
+
+  private func startExchange(
+    _ request: ClientRequest, with node: Endpoint, sendsToken: Bool,
+    onPart: @escaping @Sendable (Exchange.Part) throws -> Void, onEnd: @escaping @Sendable (NodeError?) -> Void
+  ) -> @Sendable () -> Void {
     let credentials = credentials.withLockedValue { $0 }
     var request = request
     request.hasSharedToken = credentials.isTokenShared
@@ -131,14 +147,32 @@ final class Transport: Sendable {
       node, request, connectTime: connectTime, timeout: request.timeout ?? timeout, probe: connectionProbe(of: node),
       onPart: onPart, onEnd: onEnd)
     let client = pool(of: node).client(for: node, trusting: credentials.authorities, connectTime: connectTime)
-    let token = node.withholdsToken ? nil : credentials.token
-    return exchange.start(token: token, with: client, on: loop)
+    return exchange.start(token: sendsToken ? credentials.token : nil, with: client, on: loop)
   }
 
   private func pool(of node: Endpoint) -> ConnectionPool { node.pin?.connections ?? connections }
 
   private func connectionProbe(of node: Endpoint) -> ConnectionProbe? {
     pool(of: node).probe(of: node, timeout: connectTime, on: loop)
+  }
+}
+
+/// The exchanges of one request, which are cancelled together.
+private final class ExchangeGroup: Sendable {
+  /// The functions that cancel the exchanges; nil once the group is cancelled.
+  private let cancellers = NIOLockedValueBox<[@Sendable () -> Void]?>([])
+
+  var isCancelled: Bool { cancellers.withLockedValue { $0 == nil } }
+
+  /// Adds an exchange, or cancels it if the group was cancelled while it started.
+  func add(_ cancelExchange: @escaping @Sendable () -> Void) {
+    cancellers.withLockedValue { $0?.append(cancelExchange) }
+    if isCancelled { cancelExchange() }
+  }
+
+  func cancel() {
+    let pending = cancellers.withLockedValue { $0.take() }
+    for cancelExchange in pending ?? [] { cancelExchange() }
   }
 }
 

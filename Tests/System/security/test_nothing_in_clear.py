@@ -267,6 +267,23 @@ def test_a_node_without_a_key_refuses_an_encrypted_notify(start):
     assert post_notify(node, encrypted_notify(cluster="other")) == 409
 
 
+def test_a_command_that_lacks_https_or_reaches_another_cluster_shows_no_token(hosts, tmp_path):
+    tls_host, stale_host, client_host = hosts
+    tls_host.start("--cluster", CLUSTER_NAME, "--https", ":8443", *tls_options(tmp_path), tokens=TOKENS)
+    stale_host.start("--cluster", "staging", tokens=TOKENS)
+    token_file = write_secret(tmp_path / "tokens", TOKENS)
+    capture = Capture([client_host])
+
+    for command in "set 1", "get", "status", "watch":
+        for address in "10.0.0.1", "10.0.0.2":
+            arguments = f"{command} --cluster {CLUSTER_NAME} --token-file {token_file} {address}"
+            assert unum(arguments, wrapper=client_host.nsenter).returncode == ExitStatus.FAILURE
+
+    traffic = capture.finish()
+    assert b"POST /set/1" in traffic
+    assert ADMIN_TOKEN.encode() not in traffic
+
+
 @contextlib.contextmanager
 def other_service_at_http_port(host, status, headers):
     """Redirects port 8080 of the test's own host to a server with a fixed response. Yields its requests."""
