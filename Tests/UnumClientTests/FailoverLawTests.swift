@@ -35,10 +35,12 @@ struct FailoverLawTests {
 
   private func checkLaws(_ kind: CallKind, _ nodes: [SimulatedNode], name: String?) throws {
     let call = SimulatedCall(kind, nodes, cluster: name)
-    let cluster = name ?? call.expectedCluster
+    let mayChoose = name == nil ? call.hasChosenRightly : call.cluster == name
+    let mustRefuse = kind == .write && name == nil && call.doFirstAnswersDiffer
     let laws = [
-      call.sendsNothingAfterUnknownOutcome, call.keeps(to: cluster), call.usesSoundNode(of: cluster),
-      call.namesEachAddress, name == nil || call.waitsForNoTimeout,
+      call.sendsNothingAfterUnknownOutcome, mayChoose && call.keeps(to: call.cluster),
+      mustRefuse || call.usesSoundNode(of: call.cluster), mustRefuse || call.namesEachAddress,
+      name == nil || call.waitsForNoTimeout, call.hasConflict == mustRefuse,
     ]
     guard let broken = laws.firstIndex(of: false) else { return }
     try #require(Bool(false), "law \(broken + 1) is broken by \(nodes): \(call.error?.description ?? "served")")
@@ -46,12 +48,23 @@ struct FailoverLawTests {
 }
 
 extension SimulatedCall {
-  /// The cluster of the first address that answers within its two seconds; if none does, that of the quickest.
-  fileprivate var expectedCluster: String? {
+  /// Whether the call has the cluster on which two addresses agree, or that of the first address that answers within
+  /// its two seconds. A write must not go by that address alone if another answers in time.
+  fileprivate var hasChosenRightly: Bool {
+    if hasConflict { return cluster == nil && requests.isEmpty }
     // A plain read is its own probe, so a node that loses its response has not answered.
     let answering = nodes.filter { $0.head != nil && (kind != .read || $0.behaviour != .losesResponse) }
-    let punctual = answering.first { $0.latency < .seconds(2) }
-    return (punctual ?? answering.first)?.head?.cluster
+    let punctual = answering.filter { $0.latency < .seconds(2) }
+    if punctual.count(where: { $0.head?.cluster == cluster }) >= 2 { return true }
+    if kind == .write, punctual.count >= 2 { return false }
+    return cluster == (punctual.first ?? answering.first)?.head?.cluster
+  }
+
+  /// An answer that comes after its two seconds may be too late to count.
+  fileprivate var doFirstAnswersDiffer: Bool {
+    let firstAnswers = answers.prefix(2).map { nodes[$0] }
+    guard Set(firstAnswers.map(\.head?.cluster)).count == 2 else { return false }
+    return firstAnswers.allSatisfy { $0.latency < .seconds(2) } || hasConflict
   }
 
   fileprivate var sendsNothingAfterUnknownOutcome: Bool {

@@ -14,7 +14,7 @@ struct FailoverTests {
   }
 
   @Test(arguments: CallKind.allCases) func `a sound first address is the only one that is asked`(kind: CallKind) {
-    let call = SimulatedCall(kind, [sound, sound, sound], cluster: nil)
+    let call = SimulatedCall(kind, [sound, sound, sound], cluster: kind == .write ? "shop" : nil)
 
     #expect(call.probes.map(\.index) == [0])
     #expect(call.requests.map(\.index) == (kind == .read ? [] : [0]))
@@ -91,6 +91,70 @@ struct FailoverTests {
     #expect(SimulatedCall(kind, nodes(behaviours)).server == server)
   }
 
+  // MARK: Two answers
+
+  @Test(arguments: CallKind.allCases)
+  func `two addresses that agree end the wait for an earlier one`(kind: CallKind) {
+    let call = SimulatedCall(kind, [hung, sound, sound], cluster: nil)
+
+    #expect(call.server == 1)
+    #expect(call.elapsed <= .milliseconds(103))
+  }
+
+  @Test func `a write without the cluster's name probes until two addresses have answered`() {
+    let call = SimulatedCall(.write, nodes([.sound, .closed, .hung, .sound, .otherCluster]), cluster: nil)
+
+    #expect(call.probes.map(\.at) == [0, 1, 2, 102].map(Duration.milliseconds))
+    #expect(call.requests.map(\.index) == [0])
+  }
+
+  @Test func `a write that hears of two clusters goes nowhere, and names both`() {
+    let call = SimulatedCall(.write, nodes([.otherCluster, .sound, .sound]), cluster: nil)
+
+    #expect(call.requests.isEmpty)
+    #expect(call.table.cluster == nil)
+    #expect(call.error?.code == .refused)
+    let facts = "Not written: 10.0.0.0:8080 belongs to the cluster staging, but 10.0.0.1:8080 to shop."
+    #expect(call.error?.description.hasPrefix(facts) == true)
+  }
+
+  @Test(arguments: [(SimulatedNode.Behaviour.closed, 3), (.hung, 2002)])
+  func `one answer is enough once the other address has failed, or has been silent for two seconds`(
+    other: SimulatedNode.Behaviour, milliseconds: Int
+  ) {
+    let call = SimulatedCall(.write, nodes([.sound, other]), cluster: nil)
+
+    #expect(call.server == 0)
+    #expect(call.elapsed == .milliseconds(milliseconds))
+  }
+
+  @Test func `the nodes behind a name give one answer`() throws {
+    let endpoints = try nodesOfName(count: 2) + SimulatedCall.endpoints
+    let behaviours: [SimulatedNode.Behaviour] = [.otherCluster, .otherCluster, .sound]
+
+    let besideAnother = SimulatedCall(.write, nodes(behaviours), cluster: nil, endpoints: endpoints)
+    let alone = SimulatedCall(.write, [sound, hung], cluster: nil, endpoints: endpoints)
+
+    #expect(besideAnother.probes.map(\.index) == [0, 2])
+    #expect(besideAnother.hasConflict)
+    #expect(alone.probes.map(\.index) == [0])
+    #expect(alone.server == 0)
+  }
+
+  @Test func `the nodes behind a silent name share its two seconds`() throws {
+    let endpoints = try [SimulatedCall.endpoints[0]] + nodesOfName(count: 20)
+
+    let call = SimulatedCall(.write, [sound] + Array(repeating: hung, count: 20), cluster: nil, endpoints: endpoints)
+
+    #expect(call.server == 0)
+    #expect(call.elapsed == .milliseconds(2002))
+  }
+
+  private func nodesOfName(count: Int) throws -> [Endpoint] {
+    let pool = ConnectionPool(.init(), on: FakeNode.loop.next())
+    return try (1...count).map { try Endpoint("nodes").pinned(to: "10.0.1.\($0)", with: pool) }
+  }
+
   // MARK: The next call
 
   @Test(arguments: CallKind.allCases)
@@ -121,7 +185,7 @@ struct FailoverTests {
   }
 
   @Test func `a call that no node serves leaves the choice of the cluster to the next`() {
-    let first = SimulatedCall(.write, nodes([.denies, .otherCluster]), cluster: nil)
+    let first = SimulatedCall(.slowRead, nodes([.denies, .otherCluster]), cluster: nil)
     let second = SimulatedCall(.write, nodes([.closed, .otherCluster]), table: first.table, at: .seconds(9))
 
     #expect(first.error?.description.contains("does not belong to the cluster shop, but to staging") == true)
@@ -195,7 +259,7 @@ struct FailoverTests {
       case .probe(let node): "probe \(node.ip)"
       case .serve(let node): "serve \(node.ip)"
       case .wait: "wait"
-      case .send, .fail, .giveUp: "other"
+      case .send, .fail, .giveUp, .refuse: "other"
       }
     }
 

@@ -120,15 +120,26 @@ import Testing
     #expect(error?.code == .unavailable)
   }
 
-  @Test func `the first node that responds decides the cluster, even if a later one is better`() async throws {
+  @Test func `a choice of the cluster waits for a second answer`() async throws {
+    let stale = try await FakeNode(always: .value(5).fromOtherCluster)
+    let silent = try await FakeNode(always: .hold(""))
+    let client = try client(stale.address, silent.address)
+
+    let time = try await ContinuousClock().measure { try await client.chooseCluster() }
+
+    #expect(time >= ClusterEvidence.timeout)
+    withExtendedLifetime((stale, silent)) {}
+  }
+
+  @Test func `the first node that responds decides a read's cluster, even if a later one is better`() async throws {
     let cutOff = try await FakeNode(always: .value(9, state: "cut_off"))
     let otherCluster = try await FakeNode {
       ($0.contains("cluster=") ? FakeNode.Reply.problem(409, "other_cluster") : .value(5)).fromOtherCluster
     }
 
-    #expect(try await client(cutOff.address, otherCluster.address).read().value == 9)
-
     let client = try client(cutOff.address, otherCluster.address)
+    #expect(try await client.read().value == 9)
+
     let written = try await client.set(9)
     #expect(written.stamp.value == 9)
     #expect(otherCluster.writeCount == 0)

@@ -76,30 +76,41 @@ struct SimulatedCall {
   private(set) var probes: [(index: Int, at: Duration)] = []
   /// Each request that was no probe, with the cluster that it named.
   private(set) var requests: [(index: Int, cluster: String?)] = []
+  /// The index of each node whose answer to a probe has arrived, in the order of arrival.
+  private(set) var answers: [Int] = []
+  /// Whether the write was refused, because it has heard of two clusters.
+  private(set) var hasConflict = false
   /// The index of the node that has served the call.
   private(set) var server: Int?
   /// The index of the node that has made the call fail.
   private(set) var decider: Int?
   private(set) var error: StoreError?
 
+  private let endpoints: [Endpoint]
   private let start: ContinuousClock.Instant
   private var failover: Failover
   private var openProbes: [(index: Int, endsAt: Duration, result: Result<NodeHeaders, NodeError>)] = []
   private var now: ContinuousClock.Instant { start + elapsed }
 
-  init(_ kind: CallKind, _ nodes: [SimulatedNode], cluster: String? = "shop") {
-    self.init(kind, nodes, table: NodeTable(cluster: cluster, probeLifetime: .seconds(1)), at: .zero)
+  /// The cluster that the call has chosen.
+  var cluster: String? { failover.cluster }
+
+  init(_ kind: CallKind, _ nodes: [SimulatedNode], cluster: String? = "shop", endpoints: [Endpoint] = endpoints) {
+    let table = NodeTable(cluster: cluster, probeLifetime: .seconds(1))
+    self.init(kind, nodes, table: table, at: .zero, endpoints: endpoints)
   }
 
   /// Makes the call, with what the client has learnt before.
-  init(_ kind: CallKind, _ nodes: [SimulatedNode], table: NodeTable, at time: Duration) {
+  init(
+    _ kind: CallKind, _ nodes: [SimulatedNode], table: NodeTable, at time: Duration, endpoints: [Endpoint] = endpoints
+  ) {
     self.kind = kind
     self.nodes = nodes
     self.table = table
     start = Self.epoch + time
     failover = Failover(kind, probeDelay: Self.probeDelay)
-    let endpoints = Array(Self.endpoints.prefix(nodes.count))
-    failover.update(table.ordered(endpoints, at: start), expectsMore: false)
+    self.endpoints = Array(endpoints.prefix(nodes.count))
+    failover.update(table.ordered(self.endpoints, at: start), expectsMore: false)
     while server == nil, error == nil { take(failover.nextStep(at: now, with: &self.table)) }
   }
 
@@ -122,6 +133,9 @@ struct SimulatedCall {
       decider = index(of: node)
       error = StoreError(decidedBy: failure)
     case .giveUp(let failures): error = StoreError(afterAll: failures, isWrite: kind == .write)
+    case .refuse(let conflict):
+      hasConflict = true
+      error = conflict.error
     }
   }
 
@@ -137,8 +151,9 @@ struct SimulatedCall {
     }
     openProbes.removeFirst()
     elapsed = max(elapsed, next.endsAt)
-    failover.record(next.result, of: Self.endpoints[next.index], at: now, in: &table)
+    if case .success = next.result { answers.append(next.index) }
+    failover.record(next.result, of: endpoints[next.index], at: now, in: &table)
   }
 
-  private func index(of node: Endpoint) -> Int { Self.endpoints.firstIndex { $0.id == node.id }! }
+  private func index(of node: Endpoint) -> Int { endpoints.firstIndex { $0.id == node.id }! }
 }

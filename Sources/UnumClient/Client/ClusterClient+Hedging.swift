@@ -14,8 +14,8 @@ extension ClusterClient {
 
   private typealias ProbeResult = Result<NodeHeaders, NodeError>
 
-  /// How long ``chooseCluster()`` waits for the addresses that are listed after one that has responded. It allows for a
-  /// round trip around the world.
+  /// How long ``chooseCluster()`` waits for addresses that its choice does not need. It allows for a round trip around
+  /// the world.
   private static let laterAddressTimeout: Duration = .milliseconds(300)
 
   /// Asks one node after the other, without ending earlier attempts, until one succeeds or the task is cancelled.
@@ -76,8 +76,9 @@ extension ClusterClient {
   /// Asks all nodes at once which cluster they belong to. If ``cluster`` is already known, it only waits until one
   /// address is resolved.
   ///
-  /// Later addresses get 0.3 s, so that ``addressInOtherCluster`` can report one that disagrees. Call this before
-  /// ``hedge(every:_:onFailure:)``, which would otherwise adopt the cluster of the quickest node.
+  /// Like a write, it waits up to 2 s for a second answer. Further addresses get 0.3 s, so that
+  /// ``addressInOtherCluster`` can report one that disagrees. Call this before ``hedge(every:_:onFailure:)``, which
+  /// would otherwise adopt the cluster of the quickest node.
   /// - Throws: `unavailable` if no node responds, and `cancelled`.
   package func chooseCluster() async throws(StoreError) {
     guard cluster == nil else { return await resolver.waitForFirstNode() }
@@ -122,7 +123,7 @@ extension ClusterClient {
         let evidence = zip(results, nodes).map { result, node in
           ClusterEvidence(try? result?.get(), at: node, isAwaited: result == nil && isInTime)
         }
-        chosen = evidence.chosenCluster
+        chosen = evidence.awaitsSecondAnswer ? nil : evidence.chosenCluster
         if !results.contains(nil) { break }
         if chosen != nil, elapsed >= Self.laterAddressTimeout { break }
       }

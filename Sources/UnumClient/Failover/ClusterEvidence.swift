@@ -1,33 +1,64 @@
 // How a client that was not given its cluster's name chooses the cluster: it takes that of the first address that
-// answers, even with a denial. The order of the addresses decides, and not their speed.
+// answers, even with a denial, or the one on which two addresses agree. One address may be stale, and lead to another
+// cluster. A write cannot be taken back, so it first waits for a second answer.
 //
 // Rejected: stopping a client without a token at the first denial. That needed checks in every kind of call, stopped
 // watches for good, and still let an outdated token write to an open cluster at a later address.
 
-/// What one address has shown about the cluster.
+/// What one node has shown about the cluster. `address` is the given one, so all nodes behind a name have the same.
 enum ClusterEvidence {
-  /// `address` is the given one, which may be a name with several IP addresses.
   case cluster(String, address: String)
-  /// The address may still answer in time.
-  case awaited
+  /// The node may still answer in time.
+  case awaited(address: String)
   /// The address has failed without a node's response, or has been silent for ``timeout``.
   case nothing
 
-  /// How long a silent address keeps its precedence over later ones.
+  /// How long a client waits for a silent address.
   static let timeout = EndpointResolver.precedenceTimeout
 
   init(_ head: NodeHeaders?, at node: Endpoint, isAwaited: Bool) {
     if let head {
       self = .cluster(head.cluster, address: node.given)
     } else {
-      self = isAwaited ? .awaited : .nothing
+      self = isAwaited ? .awaited(address: node.given) : .nothing
     }
   }
 }
 
 extension [ClusterEvidence] {
-  /// The cluster of the first address that has answered; nil if none has, or if an earlier one is awaited.
-  var chosenCluster: String? {
+  /// The cluster on which two addresses agree, or else that of the first address that has answered. It is nil if none
+  /// has answered, or while an earlier one is awaited.
+  var chosenCluster: String? { agreedCluster ?? firstCluster }
+
+  /// Whether fewer than two addresses have answered, and another still may.
+  var awaitsSecondAnswer: Bool {
+    let answered = answeredAddresses
+    guard answered.count < 2 else { return false }
+    return contains { evidence in
+      guard case .awaited(let address) = evidence else { return false }
+      return !answered.contains(address)
+    }
+  }
+
+  var answeredAddresses: Set<String> { Set(answers.map(\.address)) }
+
+  private var answers: [(cluster: String, address: String)] {
+    compactMap { evidence in
+      guard case .cluster(let name, let address) = evidence else { return nil }
+      return (name, address)
+    }
+  }
+
+  private var agreedCluster: String? {
+    var firstAddressByCluster: [String: String] = [:]
+    for (cluster, address) in answers {
+      if let first = firstAddressByCluster[cluster], first != address { return cluster }
+      firstAddressByCluster[cluster] = address
+    }
+    return nil
+  }
+
+  private var firstCluster: String? {
     for evidence in self {
       switch evidence {
       case .cluster(let name, _): return name

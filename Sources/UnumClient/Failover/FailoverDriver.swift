@@ -92,6 +92,7 @@ private final class Call<Value: Sendable> {
         probes.addTask { await probe() }
       case .send(let node): await send(to: node)
       case .wait(let deadline): await wait(until: deadline)
+      case .refuse(let conflict): return .failure(conflict.error)
       case .giveUp(let failures):
         return .failure(StoreError(afterAll: await failures.diagnosed(), isWrite: failover.kind == .write))
       }

@@ -208,5 +208,5 @@ def test_a_denied_write_does_not_go_on_to_another_cluster(start, tmp_path, token
 
     assert result.returncode == ExitStatus.FAILURE
     assert staging.value() == "42"
-    for expected in (shop.url, "token", staging.url, "shop, but to staging", "--cluster"):
+    for expected in (f"{shop.url} belongs to the cluster shop", f"{staging.url} to staging", "--cluster"):
         assert expected in result.stderr

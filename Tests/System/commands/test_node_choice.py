@@ -248,13 +248,27 @@ def test_a_command_that_needs_voters_refuses_a_node_of_another_cluster(node):
     assert "does not belong to the cluster" in result.stderr
 
 
-def test_a_write_that_fails_among_different_clusters_asks_for_the_name(start, node):
-    stray = start("--cluster", "shpo", "--size", "3", name="stray")
+def test_a_write_whose_first_address_is_stale_changes_no_cluster_and_asks_for_the_name(start, node):
+    stale = start("--cluster", "staging").await_writable()
+    stamps = (stale.stamp(), node.stamp())
 
-    unnamed = unum(f"set 3 {stray.url} {node.url}")
+    unnamed = unum(f"set 3 --force {stale.url} {node.url}")
 
     assert unnamed.returncode == ExitStatus.FAILURE
-    assert unnamed.stderr.startswith("unum: Not written: stray ")
-    assert f"{node.url} does not belong to the cluster shpo, but to unum" in unnamed.stderr
+    facts = f"Not written: {stale.url} belongs to the cluster staging, but {node.url} to unum."
+    assert unnamed.stderr.startswith(f"unum: {facts}")
     assert "add --cluster" in unnamed.stderr
-    assert "--force" not in unnamed.stderr, "that would write to the stray node"
+    assert (stale.stamp(), node.stamp()) == stamps
+
+
+def test_a_stale_address_after_two_that_agree_blocks_no_write(start):
+    first = start().await_writable()
+    second = start("--join", first.address)
+    stale = start("--cluster", "staging").await_writable()
+    until(second.is_ready)
+
+    # Retry, because on a busy machine the stale address may answer before the second.
+    until(lambda: unum(f"set 3 {first.url} {second.url} {stale.url}").returncode == ExitStatus.SUCCESS)
+
+    until(lambda: first.value() == "3")
+    assert stale.value() == "42"
