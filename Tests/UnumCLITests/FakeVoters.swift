@@ -14,6 +14,8 @@ final class FakeVoters: ValueStore, LeaseStore {
     /// The write is applied, and confirmed after this time.
     case slow(Duration)
     case refused(StoreError.Code)
+    /// The connection is refused after a second.
+    case unreachable
     /// No response comes. The write is applied or not.
     case hangs(applied: Bool)
   }
@@ -33,6 +35,8 @@ final class FakeVoters: ValueStore, LeaseStore {
 
   /// What the leases have told their user.
   let reports = Collected<String>()
+  /// Each stop time that the leases have set, as the time that was then left.
+  let stopTimes = Collected<Duration?>()
   /// The duration of each sleep that the leases have begun.
   let sleeps = Collected<Duration>()
 
@@ -43,8 +47,8 @@ final class FakeVoters: ValueStore, LeaseStore {
 
   func lease(seconds: Int = 100) -> Lease {
     Lease(
-      for: .seconds(seconds), in: self, now: { self.now }, sleep: { try await self.sleep(for: $0) }, report: reports.add
-    )
+      for: .seconds(seconds), in: self, now: { self.now }, sleep: { try await self.sleep(for: $0) },
+      setStopTime: { time in self.stopTimes.add(time.map { $0 - self.now }) }, report: reports.add)
   }
 
   private var now: ContinuousClock.Instant { state.withLockedValue { $0.time } }
@@ -95,6 +99,9 @@ final class FakeVoters: ValueStore, LeaseStore {
     switch fault {
     case nil: return try apply(write)
     case .refused(let code): throw StoreError(code, "refused")
+    case .unreachable:
+      advance(by: .seconds(1))
+      throw StoreError(afterAll: [NodeError(try Endpoint("n1"), .nobodyListens)])
     case .slow(let time):
       advance(by: time)
       return try apply(write)

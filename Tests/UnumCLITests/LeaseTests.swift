@@ -81,10 +81,69 @@ import Testing
   }
 
   @Test func `a node's error gets a line of its own`() async throws {
-    let lease = try await heldLease()
     voters.failNextWrites(.refused(.noQuorum))
-    try await lease.renew()
+    _ = try await heldLease()
     #expect(voters.reports.all == ["refused", "the voters have not confirmed a write to the lock; still trying"])
+  }
+
+  @Test func `a failing renewal has one line with its cause and the time left, and one when it recovers`() async throws
+  {
+    let lease = try await heldLease()
+    voters.advance(by: .seconds(20))
+    voters.failNextWrites(.unreachable, .unreachable, .unreachable)
+
+    try await lease.renew()
+    try await lease.renew()
+
+    let failure = "cannot renew the lock, and will end the command in 39 s if that lasts: nobody listens at n1:8080"
+    #expect(voters.reports.all == [failure, "renewed the lock, so the command goes on"])
+  }
+
+  @Test func `a renewal without a response counts as failing after a fifth of the lease`() async throws {
+    let lease = try await heldLease()
+    voters.failNextWrites(.hangs(applied: false))
+    async let _ = lease.renew()
+    let patience = try await waitFor("the renewal waits") { voters.sleeps.all.first }
+    await voters.waitForHungWrite()
+
+    voters.advance(by: patience)
+
+    let report = try await waitFor("the holder warns") { voters.reports.all.first }
+    #expect(report == "cannot renew the lock, and will end the command in 40 s if that lasts: no node answered")
+  }
+
+  @Test func `a failing renewal that finds somebody else's write reports no recovery`() async throws {
+    let lease = try await heldLease()
+    voters.failNextWrites(.unreachable)
+    voters.overwrite(with: 7)
+
+    try await lease.renew()
+
+    #expect(voters.reports.all.count == 1)
+  }
+
+  @Test func `taking and renewing the lock set the stop time, and a lost race clears it`() async throws {
+    let free = voters.stamp
+    voters.failNextWrites(.slow(.seconds(5)))
+    let lease = try await heldLease()
+    try await lease.renew()
+    _ = try await voters.lease().take(on: free)
+
+    #expect(voters.stopTimes.all == [.seconds(55), .seconds(60), nil])
+  }
+
+  @Test func `a holder that wakes at its stop time does not renew`() async throws {
+    let lease = try await heldLease()
+    async let renewals: Void = lease.keepRenewing()
+    try await eventually("the holder sleeps") { !voters.sleeps.all.isEmpty }
+
+    voters.advance(by: .seconds(60))
+
+    try await eventually("the holder has woken") {
+      voters.stamp.generation == 3 || lease.causeOfLoss.contains("stopped")
+    }
+    try #require(voters.stamp.generation == 2)
+    try await renewals
   }
 
   @Test func `a holder that was paused gets no more time before the kill`() async throws {
@@ -248,8 +307,9 @@ import Testing
     async let _ = lease.keepRenewing()
     let pause = try await waitFor("the holder sleeps") { voters.sleeps.all.first }
     voters.advance(by: pause)
-    try await eventually("the holder sleeps again") { voters.sleeps.all.count == 2 }
-    #expect(voters.sleeps.all == [.seconds(20), .seconds(20)])
+    // The second sleep is the renewal's wait for its response.
+    try await eventually("the holder sleeps again") { voters.sleeps.all.count == 3 }
+    #expect(voters.sleeps.all == [.seconds(20), .seconds(20), .seconds(20)])
     #expect(voters.stamp.generation == 3)
   }
 

@@ -461,16 +461,43 @@ def test_a_signal_cancels_a_waiter_and_makes_a_holder_hand_over(lock):
 # Losing the lock
 
 
-def test_a_holder_that_was_paused_past_its_lease_says_so(lock, voter):
-    holder = lock("echo started; sleep 100", "--for", "1s")
-    holder.await_command()
+@pytest.mark.slow
+@pytest.mark.parametrize("is_stopped_again", [False, True])
+def test_a_stopped_holder_wakes_and_ends_its_run_before_the_next_one_begins(lock, voter, is_stopped_again):
+    holder = lock(SURVIVE_SIGTERM, "--for", "4s")
+    child = holder.read_pid()
+    # Each renewal must move the timer, or the holder would wake too early, and keep the lock.
+    generation = lock_generation(voter)
+    until(lambda: lock_generation(voter) > generation + 1)
+    successor = lock(fail_if_running(child))
 
     holder.pause()
-    until(lambda: lock_value(voter) == FREE)
-    holder.resume()
+    until(lambda: select.select([holder.stdout], [], [], 0)[0], description="the run gets a signal")
+    assert holder.stdout.readline() == "got SIGTERM\n"
+    if is_stopped_again:
+        holder.send_signal(signal.SIGSTOP)
 
+    assert successor.await_exit() == 0
     assert holder.await_exit() == ExitStatus.LOCK_LOST
     assert "this machine slept, or this process was stopped" in holder.stderr.read()
+
+
+@pytest.mark.slow
+def test_a_holder_says_when_its_renewal_fails_and_when_it_recovers(voter, spawn):
+    holder = spawn(["lock", "--for", "15s", voter.url, "--", "sh", "-c", "echo started; exec sleep 100"])
+    until(holder.output)
+
+    with paused(voter):
+        until(lambda: "cannot renew" in holder.output())
+    until(lambda: "renewed" in holder.output())
+    holder.terminate()
+
+    assert holder.wait(DEFAULT_TIMEOUT) == SIGTERM_STATUS
+    _started, failure, recovery = holder.output().splitlines()
+    assert re.fullmatch(
+        r"unum: cannot renew the lock, and will end the command in [\d.]+ s .*no node answered", failure
+    )
+    assert recovery == "unum: renewed the lock, so the command goes on"
 
 
 @pytest.mark.slow

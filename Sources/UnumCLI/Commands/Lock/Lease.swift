@@ -46,6 +46,12 @@ final class Lease: Sendable {
     var suspension: Duration?
 
     var isLost: Bool { killTime != nil }
+
+    /// Why the voters have not confirmed our write, without a full stop.
+    var causeOfFailure: String {
+      guard let failures = lastFailure?.failures, !failures.isEmpty else { return "no node answered" }
+      return failures.formatted
+    }
   }
 
   /// The voters' response to a conditional write.
@@ -79,6 +85,9 @@ final class Lease: Sendable {
   /// at most one round (10%) plus one node's response time (say 20%). So two writes in a row, the claim and its
   /// renewal, finish by `Fraction.stop` (60%).
   private static let roundFraction = 0.1
+  /// After how much of the lease an unanswered renewal counts as failing. A sound node answers within this time, and as
+  /// much is then left until the command must stop.
+  private static let slowRenewalFraction = 0.2
   /// The longest timeout that a node accepts for waiting for the voters.
   private static let maximumTimeout: Duration = .seconds(120)
   /// The cap on one round of taking the lock, and on releasing it. Both keep a user or a standby waiting.
@@ -92,19 +101,22 @@ final class Lease: Sendable {
   private let store: any LeaseStore
   private let now: @Sendable () -> Instant
   private let sleep: @Sendable (Duration) async throws -> Void
+  private let setStopTime: @Sendable (Instant?) -> Void
   private let report: @Sendable (String) -> Void
   private let state = NIOLockedValueBox(State())
 
   /// Takes a duration of whole milliseconds, and a clock (`now` and `sleep`) that runs on while the machine sleeps.
+  /// - Parameter setStopTime: gets each new time at which the command must stop; nil if a rival took the lock first.
   init(
     for duration: Duration, in store: any LeaseStore, now: @escaping @Sendable () -> Instant = { .now },
     sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) },
-    report: @escaping @Sendable (String) -> Void
+    setStopTime: @escaping @Sendable (Instant?) -> Void, report: @escaping @Sendable (String) -> Void
   ) {
     self.duration = duration
     self.store = store
     self.now = now
     self.sleep = sleep
+    self.setStopTime = setStopTime
     self.report = report
   }
 
@@ -125,14 +137,16 @@ final class Lease: Sendable {
       if attempt == Self.attemptWithWarning {
         report("still trying to take the lock: writes are too slow for --for \(duration.formatted); raise it")
       }
-      stamp = try await claim(value, on: stamp, every: round, retriesAllErrors: false, timeout: { timeout })
+      stamp = try await claim(value, on: stamp, every: round, timeout: { timeout }, onFailure: retryingIfRetryable())
     } while needsRenewalBeforeStart
     let time = now()
-    return state.withLockedValue { state in
+    let isOurs = state.withLockedValue { state in
       let isOurs = state.conflictingStamp == nil
       state.acquiredAt = isOurs ? time : nil
-      return (stamp, isOurs)
+      return isOurs
     }
+    if !isOurs { setStopTime(nil) }
+    return (stamp, isOurs)
   }
 
   /// Keeps renewing the lease until the lock is lost or the task is cancelled.
@@ -141,18 +155,41 @@ final class Lease: Sendable {
       guard let sentAt = state.withLockedValue({ $0.sentAt }) else { return }
       let renewalTime = sentAt + duration * Fraction.renewal
       try await sleep(max(renewalTime - now(), .zero))
+      // This process may have been stopped for much longer.
+      guard permission() == .mayRun else { return }
       try await renew()
     }
   }
 
-  /// Renews the lease once, and returns when the voters have said whether the lock is still ours.
+  /// Renews the lease once, and returns when the voters have said whether the lock is still ours. It retries even
+  /// permanent errors: a rejected API token, for example, may be replaced in its file meanwhile.
   func renew() async throws {
     let snapshot = state.withLockedValue { $0 }
     guard let stamp = snapshot.confirmedStamp, let sentAt = snapshot.sentAt else { return }
     let deadline = sentAt + duration * Fraction.stop
     let timeLeft = { @Sendable [now] in deadline - now() }
     let round = duration * Self.roundFraction
-    _ = try await claim(stamp.value, on: stamp, every: round, retriesAllErrors: true, timeout: timeLeft)
+    let causes = NIOLockedValueBox(ReportedCauses())
+    try await withThrowingDiscardingTaskGroup { tasks in
+      defer { tasks.cancelAll() }
+      // A request to a silent node fails only at the deadline, which is too late for a warning.
+      tasks.addTask { [self] in
+        guard (try? await sleep(duration * Self.slowRenewalFraction)) != nil else { return }
+        if causes.withLockedValue({ $0.recordSilence() }) { reportFailingRenewal(timeLeft: timeLeft()) }
+      }
+      _ = try await claim(stamp.value, on: stamp, every: round, timeout: timeLeft) { error in
+        if causes.withLockedValue({ $0.record(error) }) { reportFailingRenewal(timeLeft: timeLeft()) }
+      }
+    }
+    let isStillOurs = state.withLockedValue { !$0.isLost && $0.conflictingStamp == nil }
+    if isStillOurs, causes.withLockedValue({ !$0.isEmpty }) { report("renewed the lock, so the command goes on") }
+  }
+
+  /// Says nothing once the time is up, because the holder then reports the loss with its cause.
+  private func reportFailingRenewal(timeLeft: Duration) {
+    guard timeLeft > .zero else { return }
+    let cause = state.withLockedValue { $0.causeOfFailure }
+    report("cannot renew the lock, and will end the command in \(timeLeft.formatted) if that lasts: \(cause)")
   }
 
   /// What the command may do now. This depends only on the clock and on past responses, and never waits.
@@ -190,9 +227,7 @@ final class Lease: Sendable {
         return "this machine slept, or this process was stopped, for \(roundedSuspension.formatted)"
       }
       if let stamp = state.conflictingStamp { return "the value has become \(stamp.value)" }
-      var causes = "no node answered"
-      if let failures = state.lastFailure?.failures, !failures.isEmpty { causes = failures.formatted }
-      return "it was not renewed in time, because \(causes). Check the cluster with unum status"
+      return "it was not renewed in time, because \(state.causeOfFailure). Check the cluster with unum status"
     }
   }
 
@@ -229,7 +264,7 @@ final class Lease: Sendable {
     let timeout = min(max(duration * Fraction.latestStart, .seconds(1)), Self.maximumWait)
     let round = timeout / Self.roundsPerRelease
     @Sendable func attempt(on condition: Stamp) async throws -> Response {
-      try await send(change, on: condition, every: round, retriesAllErrors: false, timeout: { timeout })
+      try await send(change, on: condition, every: round, timeout: { timeout }, onFailure: retryingIfRetryable())
     }
     return try? await Task.withTimeout(timeout, sleep: sleep) {
       let response = try await attempt(on: confirmedStamp)
@@ -248,8 +283,8 @@ final class Lease: Sendable {
 
   /// Writes the value with a new timer, records whether the write was applied, and returns the current stamp.
   private func claim(
-    _ value: Int64, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,
-    timeout: @escaping @Sendable () -> Duration
+    _ value: Int64, on condition: Stamp, every round: Duration, timeout: @escaping @Sendable () -> Duration,
+    onFailure: (StoreError) throws -> Void
   ) async throws -> Stamp {
     let expectedStamp = Stamp(
       generation: condition.generation + 1, value: value, timer: .init(duration: duration, then: 0))
@@ -259,8 +294,7 @@ final class Lease: Sendable {
       state.pendingStamp = expectedStamp
     }
     let response = try await send(
-      .setTimed(value, for: duration, then: 0), on: condition, every: round, retriesAllErrors: retriesAllErrors,
-      timeout: timeout)
+      .setTimed(value, for: duration, then: 0), on: condition, every: round, timeout: timeout, onFailure: onFailure)
     var appliedCopySentAt: Instant?
     switch response.outcome {
     case .applied(let sentAt): appliedCopySentAt = sentAt
@@ -282,18 +316,26 @@ final class Lease: Sendable {
       // Once the lease is lost, `causeOfLoss` needs the failure.
       if !state.isLost { state.lastFailure = nil }
     }
+    if let appliedCopySentAt { setStopTime(appliedCopySentAt + duration * Fraction.stop) }
     return response.stamp
   }
 
+  /// A handler for the failures of one write, which gives up at a permanent error and reports the others.
+  private func retryingIfRetryable() -> (StoreError) throws -> Void {
+    var causes = ReportedCauses()
+    return { [report] error in
+      guard error.code.isRetryable else { throw error }
+      causes.reportIfNew(error, outcome: "the voters have not confirmed a write to the lock", to: report)
+    }
+  }
+
   /// Sends copies of a conditional write until the voters apply or refuse one. Each copy gets a fresh `timeout()`.
-  /// - Parameter retriesAllErrors: whether to retry even permanent errors. A rejected API token, for example, may be
-  ///   replaced in its file meanwhile.
+  /// - Parameter onFailure: is called after a copy has failed, if all nodes have failed by then. It throws to give up.
   private func send(
-    _ change: Write.Change, on condition: Stamp, every round: Duration, retriesAllErrors: Bool,
-    timeout: @escaping @Sendable () -> Duration
+    _ change: Write.Change, on condition: Stamp, every round: Duration, timeout: @escaping @Sendable () -> Duration,
+    onFailure: (StoreError) throws -> Void
   ) async throws -> Response {
     let copies = NIOLockedValueBox(0)
-    var causes = ReportedCauses()
     var response = try await store.hedge(every: round) { [now] node throws(StoreError) in
       copies.withLockedValue { $0 += 1 }
       let sentAt = now()
@@ -308,28 +350,35 @@ final class Lease: Sendable {
     } onFailure: { error, haveAllNodesFailed in
       state.withLockedValue { $0.lastFailure = error }
       // Failures of single nodes are routine.
-      guard haveAllNodesFailed else { return }
-      guard retriesAllErrors || error.code.isRetryable else { throw error }
-      causes.reportIfNew(error, outcome: "the voters have not confirmed a write to the lock", to: report)
+      if haveAllNodesFailed { try onFailure(error) }
     }
     response.hasOtherCopies = copies.withLockedValue { $0 > 1 }
     return response
   }
 }
 
-/// The causes that have been reported with "still trying", so that each is reported only once.
+/// The causes that have been reported while one request is retried, so that each is reported only once.
 struct ReportedCauses {
-  private struct Cause: Hashable {
-    let code: StoreError.Code
-    let failures: Set<NodeError.Signature>
+  private enum Cause: Hashable {
+    case silence
+    case error(StoreError.Code, Set<NodeError.Signature>)
   }
 
   private var reported: Set<Cause> = []
 
+  var isEmpty: Bool { reported.isEmpty }
+
+  /// Returns whether the error's cause is new.
+  mutating func record(_ error: StoreError) -> Bool {
+    reported.insert(.error(error.code, Set(error.failures.map(\.signature)))).inserted
+  }
+
+  /// Returns whether the lack of a response is news, which it is not after an error.
+  mutating func recordSilence() -> Bool { isEmpty && reported.insert(.silence).inserted }
+
   /// Reports the error, and in a second line what it means for the lock.
   mutating func reportIfNew(_ error: StoreError, outcome: String, to report: (String) -> Void) {
-    let cause = Cause(code: error.code, failures: Set(error.failures.map(\.signature)))
-    guard reported.insert(cause).inserted else { return }
+    guard record(error) else { return }
     report(error.description)
     report("\(outcome); still trying")
   }

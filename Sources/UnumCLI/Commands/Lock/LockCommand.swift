@@ -70,7 +70,7 @@ struct LockCommand: AsyncParsableCommand {
     try target.requireOneCluster()
     let setup = try ClientSetup(target)
     try await setup.runCommand { client in
-      let lease = Lease(for: duration, in: client) { Terminal.printError($0) }
+      let lease = makeLease(for: duration, in: client)
       let outcome = await runUnderLock(command, lease: lease, with: setup, within: limit, atLeast: holdTime)
       // After Ctrl-C a shell continues its script, unless its child dies of SIGINT. So we do not just exit.
       if outcome.isInterrupted { JobControl.endByInterrupt() }
@@ -80,6 +80,19 @@ struct LockCommand: AsyncParsableCommand {
       case .failed(let status): throw ExitCode(status)
       }
     }
+  }
+
+  /// A lease that wakes this process, if somebody has stopped it, when its run must be ended.
+  private func makeLease(for duration: Duration, in client: ClusterClient) -> Lease {
+    let timer = WakeTimer()
+    if timer == nil {
+      Terminal.printError("warning: no timer is left to wake unum lock if it is stopped; raise ulimit -i")
+    }
+    let interval = LockHolder.checkInterval(forLeaseOf: duration)
+    @Sendable func wake(at time: Lease.Instant?) {
+      if let time { timer?.wake(after: time - .now, thenEvery: interval) } else { timer?.cancel() }
+    }
+    return Lease(for: duration, in: client, setStopTime: wake, report: { Terminal.printError($0) })
   }
 
   private func minimumHoldTime() throws(ConfigurationError) -> Duration {

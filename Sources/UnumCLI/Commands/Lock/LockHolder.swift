@@ -35,7 +35,9 @@ final class LockHolder: Sendable {
   }
 
   /// How often the lease is checked. Killing the command may take 10% of the lease, and we use at most 2% to notice.
-  private var checkInterval: Duration { min(lease.duration / 50, .milliseconds(100)) }
+  static func checkInterval(forLeaseOf duration: Duration) -> Duration { min(duration / 50, .milliseconds(100)) }
+
+  private var checkInterval: Duration { Self.checkInterval(forLeaseOf: lease.duration) }
 
   /// Runs the command, and returns once all its processes are gone.
   func hold(token: UInt64, forwarding signals: AsyncStream<UnixSignal>) async -> Outcome {
