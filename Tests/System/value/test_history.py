@@ -426,6 +426,35 @@ def test_the_history_command_warns_about_a_dead_member_until_it_restarts(start):
     until(lambda: unum(["history", node.url]).stderr == "")
 
 
+def test_the_history_command_warns_about_a_member_that_is_down_since_a_restart(network):
+    survivor, lost = network.cluster(2, "--size", 2, disks=True)
+    until(lambda: any(lost.name in file.read_text() for file in (network.directory / survivor.name).rglob("names")))
+    survivor.kill()
+    lost.kill()
+    survivor.start()
+    until(lambda: survivor.try_ask("POST /set/1?force").status == 200)
+
+    result = unum("history", wrapper=survivor.host.nsenter)
+
+    assert result.returncode == ExitStatus.SUCCESS
+    assert result.stderr.endswith(f"dead or stopped members: {lost.name}\n")
+
+
+def test_the_history_command_warns_about_a_member_that_its_node_can_only_count(start):
+    seed = start(without_size=True).await_writable()
+    lost = start("--join", seed.address, name="lost")
+    until(lambda: seed.statuses().get("lost") == "alive")
+    lost.kill()
+    until(lambda: seed.statuses()["lost"] == "dead")
+    newcomer = start("--join", seed.address, name="newcomer")
+    until(newcomer.is_ready)
+
+    result = unum(["history", newcomer.url])
+
+    assert result.returncode == ExitStatus.SUCCESS
+    assert result.stderr.endswith("lacks who wrote on 1 missing member that newcomer cannot name\n")
+
+
 def test_the_history_command_only_warns_about_a_member_with_http_on_loopback(network):
     node = network.host("10.0.0.1/24").start()
     network.host("10.0.0.2/24").start("--join", node.address, "--http", "127.0.0.1:8080", name="embedded")

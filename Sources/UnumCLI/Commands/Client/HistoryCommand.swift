@@ -28,11 +28,14 @@ struct HistoryCommand: AsyncParsableCommand {
 
   func run() async throws {
     try await trust.withClient(addresses) { client in
-      let members = try await client.members()
+      let view = try await client.localStatus()
+      let members = view.members
+      // Only a status counts the members that other nodes know of. It may take seconds, so it runs beside the rest.
+      async let status = try? client.status()
       var responses = try await askNamedNodes(of: client)
       let missing = await askMembers(members.filter(\.isActive), through: client, into: &responses)
       let failure = report(missing, responses, hasToken: client.hasToken)
-      warnAboutInactive(among: members, responses)
+      warnAboutUnasked(besides: members, in: await status ?? view, responses)
       let entries = HistoryEntry.merged(responses.histories.values.flatMap(\.entries))
       if json {
         try Terminal.printResult(JSON.text(merging: ["entries": entries], failure))
@@ -126,14 +129,19 @@ struct HistoryCommand: AsyncParsableCommand {
     return CommandError(exitCode: .failure, reason: "incomplete", detail: detail, failures: failures)
   }
 
-  /// Names the members that we could not ask. A member that has restarted under the same name is left out, because
-  /// it has usually kept its history.
-  private func warnAboutInactive(among members: [Member], _ responses: Responses) {
-    let asked = members.filter { $0.isActive || responses.hasHistory(of: $0) }
-    let absent = Set(members.map(\.name)).subtracting(asked.map(\.name)).sorted()
-    guard !absent.isEmpty else { return }
-    Terminal.printError(
-      "warning: the history lacks who wrote on dead or stopped members: \(UntrustedText.list(absent))")
+  /// Warns of the members that we could not ask: those that are listed, and those that the status counts as missing. A
+  /// member that has restarted under the same name is left out, because it has usually kept its history.
+  private func warnAboutUnasked(besides members: [Member], in status: ClusterStatus, _ responses: Responses) {
+    let warning = "warning: the history lacks who wrote on"
+    let missing = status.missingNodes
+    let listed = members + status.members
+    let asked = members.filter(\.isActive) + listed.filter(responses.hasHistory)
+    let absent = Set(listed.map(\.name) + missing.names).subtracting(asked.map(\.name)).sorted()
+    if !absent.isEmpty { Terminal.printError("\(warning) dead or stopped members: \(UntrustedText.list(absent))") }
+    let unnamedCount = missing.count - missing.names.count
+    guard unnamedCount > 0 else { return }
+    let unnamed = unnamedCount == 1 ? "1 missing member" : "\(unnamedCount) missing members"
+    Terminal.printError("\(warning) \(unnamed) that \(UntrustedText.name(status.reporterName)) cannot name")
   }
 
   /// Histories by their node's gossip address, and failures by the address that was asked.
