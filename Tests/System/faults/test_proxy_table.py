@@ -5,6 +5,7 @@ not survive it behind a proxy. Here the clients know only the proxy's address. A
 nothing about the outcome. The faulty machine is the one that serves the clients' watch, and the other two are *sound*.
 
 Each pair runs with three *workloads*, because a cluster has only one value: a switch, a counter, and a lock.
+A fourth, one holder of the lock, has a rule that only our HAProxy recipe keeps.
 The tests at the end need more than a fault, such as a full pool.
 """
 
@@ -13,6 +14,7 @@ import functools
 import itertools
 import re
 import shlex
+import signal
 import ssl
 import time
 
@@ -25,7 +27,7 @@ from unum_harness.documents import GUIDE, code_samples
 from unum_harness.hosts.production import PROXY_NAME, Production
 from unum_harness.rules import Judge, require
 from unum_harness.tools.proxies import Caddy, HAProxy, Nginx
-from unum_harness.waiting import repeating, until
+from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
 
 pytestmark = pytest.mark.slow
 
@@ -197,6 +199,13 @@ def writes_work_again(site):
     site.await_watched(value)
 
 
+def the_holder_keeps_its_lock(holder):
+    """7. Behind our recipe, a holder keeps its lock when one node fails."""
+    holder.terminate()
+    status = holder.wait(DEFAULT_TIMEOUT)
+    require(status == 128 + signal.SIGTERM, f"The holder has ended with status {status}:", holder.output())
+
+
 # The faults. Each is a generator that causes the fault, yields, and repairs it.
 
 
@@ -256,11 +265,9 @@ def proxy_reloaded_and_node_cut_off(site):
     yield from node_cut_off(site)
 
 
+NODE_FAULTS = [node_killed, node_paused, node_cut_off, host_vanishes]
 FAULTS = [
-    node_killed,
-    node_paused,
-    node_cut_off,
-    host_vanishes,
+    *NODE_FAULTS,
     connections_to_the_proxy_dropped,
     connections_to_the_nodes_dropped,
     proxy_reloaded_and_node_cut_off,
@@ -324,6 +331,18 @@ def lock(site, fault, judge):
     judge.check(holders_never_overlap, holders)
 
 
+def one_holder(site, fault, judge):
+    """It has the default lease, which ends its command before the recipe's checks notice a fault."""
+    script = "echo started; exec sleep infinity"
+    command = unum_command(["lock", "--cluster", "shop", site.proxy.url, "--", "sh", "-c", script])
+    holder = site.cluster.spawn(command, name="holder")
+    until(lambda: "started\n" in holder.output(), description="the holder has the lock")
+
+    with fault:
+        let_the_fault_stand()
+        judge.check(the_holder_keeps_its_lock, holder)
+
+
 WORKLOADS = [switch, counter, lock]
 
 
@@ -334,12 +353,14 @@ DEFAULT_ROWS = [
     (nginx, connections_to_the_proxy_dropped, switch),
     (nginx, node_cut_off, switch),
     (haproxy, node_paused, counter),
+    (haproxy, node_cut_off, one_holder),
     (caddy, node_killed, lock),
 ]
 
 
 def rows():
-    for row in itertools.product(PROXIES, FAULTS, WORKLOADS):
+    recipe_rows = itertools.product([haproxy, newest_haproxy], NODE_FAULTS, [one_holder])
+    for row in [*itertools.product(PROXIES, FAULTS, WORKLOADS), *recipe_rows]:
         marks = [] if row in DEFAULT_ROWS else [pytest.mark.nightly]
         yield pytest.param(*row, marks=marks, id="-".join(part.__name__ for part in row))
 
