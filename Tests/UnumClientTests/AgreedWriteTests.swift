@@ -84,7 +84,7 @@ import UnumClient
   func `a refusal of the voters is final, and has their stamp`(status: Int, reason: String) async throws {
     let first = try await FakeNode(.problem(status, reason, fields: "ETag: \"9.7\"\r\n"))
     let second = try await FakeNode(.value(5))
-    let client = try client(first.address, second.address)
+    let client = try client(first.address, second.address) { $0.cluster = FakeNode.cluster }
 
     for write in writes(of: client) {
       let error = await #expect(throws: StoreError.self) { try await write() }

@@ -283,7 +283,7 @@ import UnumClient
     let draining = try await FakeNode(.value(5), readyz: .problem(503, "not_ready"))
     let other = try await FakeNode(.value(5))
 
-    try await client(draining.address, other.address).set(5)
+    try await client(draining.address, other.address) { $0.cluster = FakeNode.cluster }.set(5)
 
     #expect(draining.writeCount == 1)
     #expect(other.requests.isEmpty)

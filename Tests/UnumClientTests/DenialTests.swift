@@ -23,7 +23,8 @@ import Testing
     return request.contains("/watch") ? .stream(stream) : .value(5)
   }
 
-  @Test(arguments: Call.allCases, [nil, "outdated"])
+  /// A write would refuse the two clusters before it meets the denial.
+  @Test(arguments: [Call.read, .watch], [nil, "outdated"])
   func `a denial chooses the cluster`(call: Call, token: String?) async throws {
     let denying = try await FakeNode(.problem(401, "token_needed"))
     let open = try await FakeNode { Self.openReply(to: $0).fromOtherCluster }
@@ -34,7 +35,6 @@ import Testing
     #expect(error.code == .refused)
     #expect(error.failures.map(\.address) == [open.address, denying.address])
     #expect(error.failures.first?.cause == .otherCluster(expected: FakeNode.cluster, actual: "other"))
-    #expect(open.writeCount == 0)
     #expect(client.cluster == nil)
   }
 

@@ -1,7 +1,7 @@
 // Lets the command of `unum lock` use the terminal from its own process group, as a shell does for a job.
 //
-// We ignore or undo Ctrl-Z. If `unum lock` stayed stopped, it could not end its command when the lease runs out. If
-// only the command stayed stopped, it would keep both the lock and the terminal.
+// We ignore or undo Ctrl-Z. If `unum lock` stayed stopped, it could not renew the lock. If only the command stayed
+// stopped, it would keep both the lock and the terminal.
 
 import Glibc
 
@@ -90,15 +90,9 @@ struct JobControl {
   /// Stops our process group with SIGTTIN. If we run under `sudo`, that makes it hand us the terminal. We must go on
   /// guarding the lease, though, so a kernel timer wakes us with SIGCONT after `pause`.
   private static func askForTerminal(stoppingFor pause: Duration) async throws {
-    var event = unsafe sigevent()
-    unsafe event.sigev_signo = SIGCONT
-    var timer: timer_t?
-    guard unsafe timer_create(CLOCK_MONOTONIC, &event, &timer) == 0 else { return }
-    defer { unsafe timer_delete(timer) }
-    // The timer repeats, because its first SIGCONT may arrive before we have stopped.
-    let interval = timespec(tv_sec: 0, tv_nsec: Int(pause / .nanoseconds(1)))
-    var times = itimerspec(it_interval: interval, it_value: interval)
-    guard unsafe timer_settime(timer, 0, &times, nil) == 0 else { return }
+    guard let timer = WakeTimer() else { return }
+    timer.wake(after: pause, thenEvery: pause)
+    defer { timer.cancel() }
     _ = signal(SIGTTIN, SIG_DFL)
     defer { _ = signal(SIGTTIN, SIG_IGN) }
     Self.signalOwnGroup(SIGTTIN)

@@ -15,7 +15,7 @@ from unum_harness.stamp import Stamp
 
 # An application is *overdue* if it has been wrong for longer than this, and no running command excuses that.
 MAXIMUM_WRONG_SECONDS = 60
-# When a long fault ends, the status may be healthy before the watch acts: a watch waits 5 s before it goes back.
+# When a long fault ends, the status may be healthy before the watch acts: it may have to reconnect first.
 # Samples are at least a second apart. Counting samples instead of seconds makes a stall of the machine count only once.
 MAXIMUM_UNREPORTED_SAMPLES = 15
 

@@ -37,7 +37,7 @@ class Bounds:
     handover: float = 2.0
     # The time until a new cluster works.
     start: float = 20.0
-    # The time until `unum watch` has its cluster's value. It may have to reconnect, and waits 5 s before it goes back.
+    # The time until `unum watch` has its cluster's value. It may have to reconnect, and waits 5 s before it warns.
     watch: float = 20.0
     # How far the cluster's clock may be off while a node's clock is wrong. That node knows the others' clocks only to
     # within half a round trip, and this allows for a round trip of a second.

@@ -214,9 +214,10 @@ class GossipRun(Run):
     def _check_kill_of_all_nodes(self) -> None:
         """Kills all nodes, and starts them together. They must keep their stamp, or without disks start over.
 
-        The watches must follow, even back to the initial value. Other faults do not check that, because later writes
-        soon overtake a lost stamp.
+        The watches must keep their value in either case. Other faults do not check that, because later writes soon
+        overtake a lost stamp.
         """
+        watched_values = self._watched_values()
         expected = max(self.truth.acknowledged) if self.engine.has_disks else INITIAL_STAMP
         self.faults.kill(*self.nodes)
         for node in self.nodes:
@@ -224,6 +225,8 @@ class GossipRun(Run):
         description = f"all nodes were killed, and come back with {expected.parts}"
         self._await(description, lambda: self._common_stamp() == expected, self.bounds.start, kind=Kind.LOST)
         self._await_watches()
+        if self._watched_values() != watched_values:
+            self.report.violation(Kind.BACKWARDS, "a `unum watch` has changed its value without a write")
 
     # Queries.
 

@@ -207,12 +207,19 @@ class Run(abc.ABC):
         self._await(description, self._watches_are_current, self.bounds.watch, kind=Kind.STALE)
 
     def _watches_are_current(self) -> bool:
-        watched_values = self._watched_values()
+        # Only without disks may the cluster lose a write that a watch has.
+        followers = [name for name in self.engine.watches if self.engine.has_disks or not self._is_ahead(name)]
+        watched_values = {self._last_printed_value(name) for name in followers}
         stamps = self._stamps(self.nodes)
         if None in stamps:
             return False
         node_values = {stamp.value for stamp in stamps if stamp}
-        return len(node_values) == 1 and watched_values == node_values
+        return len(node_values) == 1 and watched_values <= node_values
+
+    def _is_ahead(self, watch: str) -> bool:
+        """Whether the watch's last message says that it keeps a value which the nodes lack."""
+        messages: list[str] = re.findall(r"^unum: .*", self.engine.watch_output(watch), re.MULTILINE)
+        return bool(messages) and "is behind this watch" in messages[-1]
 
     def _check_watches_still_run(self) -> None:
         for name in self.engine.watches:
