@@ -59,6 +59,17 @@ struct ExpectedWatchesTests {
     #expect(watches.appliedStamps == [])
   }
 
+  @Test func `the next watch with a name does not inherit what the last one has said`() {
+    var watches = ExpectedWatches(names: ["site"])
+    watches.streamOpened(streamWithHeartbeats, inSlot: 1)
+    watches.heartbeatReceived(from: "site", saying: .unstated, at: start)
+
+    watches.streamEnded(inSlot: 1)
+    watches.streamOpened(streamWithHeartbeats, inSlot: 2)
+
+    #expect(watches.appliedStamps == [nil])
+  }
+
   @Test func `nobody waits for a plain stream, but it hides no watch with its name`() {
     var watches = ExpectedWatches(names: ["site"])
     watches.streamOpened(ExpectedWatches.Stream(name: "site", promisesHeartbeats: false), inSlot: 1)

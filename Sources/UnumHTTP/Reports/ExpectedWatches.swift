@@ -54,7 +54,10 @@ struct ExpectedWatches {
   }
 
   mutating func streamEnded(inSlot number: Int) {
-    if streams.removeValue(forKey: number) != nil { onChange() }
+    guard let name = streams.removeValue(forKey: number)?.name else { return }
+    // The next stream may be another process's, which must say for itself what it has applied.
+    if !streams.values.contains(where: { $0.name == name }) { lastHeartbeats[name]?.progress = .applied(nil) }
+    onChange()
   }
 
   mutating func heartbeatReceived(from name: String, saying progress: Progress, at now: Instant) {
