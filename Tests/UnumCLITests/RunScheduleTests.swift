@@ -170,6 +170,21 @@ final class RunScheduleTests {
     #expect(schedule.appliedStamp == stamp)
   }
 
+  @Test func `the next write makes up for a run that a repair has left out`() throws {
+    receive(1)
+    try completeRun()
+    #expect(try (1...3).map { _ in try repairFile(after: .seconds(1)) } == [true, true, false])
+    schedule.stampReceived(stamp, standingFor: stamp)
+    #expect(beginRun() == nil)
+
+    receive(1)
+    #expect(schedule.appliedStamp != stamp)
+    try completeRun()
+
+    receive(1)
+    #expect(beginRun() == nil)
+  }
+
   @Test func `a run that began while the file lacked the value applies nothing`() throws {
     schedule.stampReceived(stamp, standingFor: nil)
     #expect(beginRun() == stamp.value)

@@ -37,6 +37,8 @@ struct RunSchedule {
   private var failure: Failure?
   /// When the file was last repaired.
   private var repairTimes: [ContinuousClock.Instant] = []
+  /// Whether a repair has gone without its run. The next write makes up for that, even if it repeats the value.
+  private var isRunOwed = false
   /// Whether the `--file` has changed since the last run began. That run may have read it at any moment, so another
   /// is due even if the value has changed back.
   private var hasFileChanged = false
@@ -50,6 +52,7 @@ struct RunSchedule {
   ///   - wholeStamp: the cluster's stamp; nil while the `--file` lacks the value, because no run can then apply it.
   mutating func stampReceived(_ stamp: Stamp, standingFor wholeStamp: Stamp?) {
     if hasFile, stamp.value != newest?.value { hasFileChanged = true }
+    if isRunOwed, stamp != newest { hasFileChanged = true }
     newest = stamp
     newestWholeStamp = wholeStamp
     applyNewestIfNoRunIsNeeded()
@@ -65,15 +68,16 @@ struct RunSchedule {
   mutating func fileRepaired(at now: ContinuousClock.Instant) -> Bool {
     let recentRepairs = repairTimes.filter { now - $0 < Self.repairWindow }
     repairTimes = (recentRepairs + [now]).suffix(Self.maximumRepairs)
-    guard recentRepairs.count < Self.maximumRepairs else { return false }
-    hasFileChanged = true
-    return true
+    isRunOwed = recentRepairs.count >= Self.maximumRepairs
+    if !isRunOwed { hasFileChanged = true }
+    return !isRunOwed
   }
 
   /// Returns the stamp to run the command with; nil if no run is due. Call it only between runs.
   mutating func beginRunIfDue(at now: ContinuousClock.Instant) -> Stamp? {
     guard let newest, isRunDue(for: newest.value, at: now) else { return nil }
     hasFileChanged = false
+    isRunOwed = false
     currentRun = Run(wholeStamp: newestWholeStamp)
     return newest
   }

@@ -69,7 +69,7 @@ final class ValueApplier: Sendable {
     case .repaired:
       var warning = "--file \(file.path): somebody removed or changed it; it holds \(value) again"
       if let command, !command.fileRepaired() {
-        warning += ", but \(command.name) has not run, because this keeps happening; to run it, restart the watch"
+        warning += ", but \(command.name) has not run, because this keeps happening; to run it, write the value again"
       }
       Terminal.printError(warning)
     }
