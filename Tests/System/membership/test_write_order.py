@@ -94,6 +94,7 @@ def test_a_write_that_has_waited_for_its_node_undoes_no_later_one(network, nodes
     waiting.response()
     await_stamp(nodes, later)
     assert reported_losses(nodes) == 0
+    assert "NewVal: 1 " not in starting.log()
 
 
 # Right clocks

@@ -24,8 +24,8 @@ final class NodeLog: Sendable {
   private let published: StatePublisher
   let formatter: LogFormatter
   private let limits = NIOLockedValueBox(LogRateLimiter())
-  /// The greatest stamp so far, used only with voters. A local write is then reported twice, in either order: as the
-  /// voters' decision, and as our client's result. Only the first report is logged as a new value.
+  /// The greatest stamp so far. A local write that is not above it is no new value. It has waited, and was replaced
+  /// meanwhile, or it is reported twice, in either order: as the voters' decision, and as our client's result.
   private let newest = NIOLockedValueBox<Stamp?>(nil)
   /// The newest value, if its line is suppressed. The line counts as dropped once a later value has come.
   private let unlogged = NIOLockedValueBox<NewValue?>(nil)
@@ -57,10 +57,11 @@ final class NodeLog: Sendable {
   func write(_ report: Report, via client: History.Client?, isRepetition: Bool) {
     if let stamp = report.newStamp {
       let isNew = advanceNewest(to: stamp)
-      guard isNew else { return }
+      guard isNew || configuration.voters.isEmpty else { return }
       let value = NewValue(kind: "value_changed", stamp: stamp, report: report, writer: client)
       return write(value, isRepetition: isRepetition)
     }
+    if case .stampGivenUp = report { newest.withLockedValue { $0 = nil } }
     if case .summary(let members, let active, _) = report, published.current == nil {
       // The node has no value to show, so the summary has only its members.
       let line = LogFormatter.membersLine(members, active: active).event("summary", ["active": active])
@@ -85,10 +86,9 @@ final class NodeLog: Sendable {
     write(value, isRepetition: isRepetition)
   }
 
-  /// Records the stamp, and returns whether it is the greatest so far. Always true without voters.
+  /// Records the stamp, and returns whether it is the greatest so far.
   private func advanceNewest(to stamp: Stamp) -> Bool {
-    guard !configuration.voters.isEmpty else { return true }
-    return newest.withLockedValue { newest in
+    newest.withLockedValue { newest in
       if let newest, newest >= stamp { return false }
       newest = stamp
       return true
