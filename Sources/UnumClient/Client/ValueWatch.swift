@@ -42,10 +42,10 @@ extension ClusterClient {
   /// reconnects until the loop ends. The watch uses a cut-off or unready node only while no connected node responds,
   /// and meanwhile tries a second connection every two seconds, in case the address is a load balancer's.
   ///
-  /// A watch never goes back from a written stamp, and begins with the greatest one that the client has seen. If a write
-  /// is lost or the cluster starts over, the watch keeps its value until a later write, and warns after five seconds.
-  /// It then also takes later stamps from cut-off nodes, and ends a timed write by itself. Only voters can take it back,
-  /// once they have started over and agreed on a new write.
+  /// A watch never goes back from a written stamp, and begins with the greatest one that the client has seen. If a
+  /// write is lost or the cluster starts over, the watch keeps its value until a later write, and warns after five
+  /// seconds. It then also takes later stamps from cut-off nodes, and ends a timed write by itself. Only voters can
+  /// take it back, once they have started over and agreed on a new write.
   ///
   /// The watch throws `unavailable` or `refused` if no node accepts it at the start. After that it never gives up.
   public func watchWithWarnings() -> ValueWatch { ValueWatch(client: self) }
@@ -85,7 +85,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
       case .refused(let failures): "the nodes refuse this watch, still trying: \(failures.formatted)"
       case .behind(let stamp):
         "keeping the last value: every connected node is behind this watch, with \(stamp.description) at most. "
-          + "Write the value again, or restart the watch"
+          + "Write the value again, or restart the watch to take theirs"
       case .cutOff(let failures):
         "no connected node answers, so the value may be stale or unknown: \(failures.formatted)"
       case .otherCluster(let address): "\(address) belongs to another cluster, and is ignored"

@@ -92,7 +92,7 @@ extension StatusProblem {
     case .behind(let nodes): self.init(.behind, nodes, "The value has not reached \(list(nodes))")
     case .notApplied(let nodes):
       let cause = "An expected watch on \(list(nodes)) has not applied the value"
-      self.init(.notApplied, nodes, cause, remedy: "If that lasts, read the watch's log")
+      self.init(.notApplied, nodes, cause, remedy: "If that lasts, check that the watch runs and its command ends")
     case .unheard(let nodes, let reporter):
       let cause = "\(list(nodes)) did not answer \(name(reporter))"
       self.init(.unheard, nodes, cause, remedy: "If that lasts, let UDP pass between them")

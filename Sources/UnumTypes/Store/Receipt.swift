@@ -38,7 +38,8 @@ public struct Receipt: Equatable, Sendable {
   /// The stamp of the write.
   public var stamp: Stamp
   /// How many members are known to hold the write, or a later one. A member with a disk
-  /// counts only once it has stored the write, except for a voter in a wait for ``CopyGoal/majority``.
+  /// counts only once it has stored the write, except for a voter in a wait for ``CopyGoal/majority``. For
+  /// ``CopyGoal/all``, its expected watches must also have applied the write.
   public var copies: Int
   /// How many of those copies are on a disk.
   public var onDisk: Int

@@ -1,7 +1,7 @@
 // How far the watches that a node expects have come, as one number for the slowest of them.
 //
 // A wait for all and a status count a node only once its watches have applied the wanted stamp. A watch reports a whole
-// stamp to its node, but members need only its generation, so that an ack grows by eight bytes for any number of watches.
+// stamp to its node, but members need only its generation, so an ack grows by eight bytes for all watches.
 
 package struct WatchProgress: Comparable, Sendable {
   /// The progress of a node that waits for no watch.

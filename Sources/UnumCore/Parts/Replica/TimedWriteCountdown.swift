@@ -7,7 +7,7 @@
 // sleep.
 //
 // Nobody counts while all nodes are down, so only after that does the cluster's clock shorten a count (see
-// `Replica.shortenTimerByClock`).
+// `Replica.shortenTimerOfUnknownAge`).
 
 struct TimedWriteCountdown: Sendable {
   /// When the timer ends. All instants here are on the clock of `Context.uptime`.
@@ -65,7 +65,7 @@ struct TimedWriteCountdown: Sendable {
   /// (see `LoadShedder`), so this also covers the next probe. The guide promises a delay of a second at most.
   static let graceAfterStall: Duration = .milliseconds(900)
   /// How often to store the time left. If all nodes crash and no clock says how long they were down, a timer is late
-  /// by that time and this much more. Storing more often would keep disks busy for the thirty days that a timer may run.
+  /// by that time and up to this much more. Storing more often would keep disks busy for a timer's thirty days.
   private static let storeInterval: Duration = .seconds(60)
   /// How often to ask the voters again to end a timer. It is short because an attempt without a quorum costs nothing.
   private static let retryInterval: Duration = .milliseconds(250)

@@ -61,8 +61,7 @@ struct ResultRules {
       outstanding.append(Request(id: id, arrivedAt: step.time, base: step.previousLatest))
     case .drainRequested, .leaveRequested, .timePassed, .received, .datagramDropped, .resolved, .notifyDelivered,
       .connectionEnded, .dialCompleted, .copiesUnwanted, .statusRequested, .alarmsChanged, .watchesChanged, .stored,
-      .storeFailed,
-      .moved:
+      .storeFailed, .moved:
       break
     }
   }

@@ -1,4 +1,4 @@
-// A timer also runs while no node does. The node starts with a write for an hour, of which its disk has counted nothing.
+// A timer also runs while no node does. The node starts with a write for an hour, all of which its disk has left.
 
 import Testing
 
@@ -73,6 +73,15 @@ struct TimerAfterOutageTests {
 
     #expect(fixture.node.state.valueState == .ready)
     #expect(fixture.node.stamp.value == 1)
+  }
+
+  @Test func `in a large cluster, the few clocks that a node compares suffice`() {
+    var fixture = NodeFixture(restored: Self.write(ago: Self.hour * 8))
+
+    fixture.join((1...20).map { Peer($0).withClock(.zero) })
+    fixture.advance(by: .seconds(10))
+
+    #expect(fixture.node.stamp.value == 0)
   }
 
   @Test func `the members' clocks outvote a fast one, and shorten the timer rightly`() {
