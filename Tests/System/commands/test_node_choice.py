@@ -118,8 +118,10 @@ def test_commands_use_an_isolated_node_only_if_there_is_no_other(network, spawn,
     until(lambda: "cut off" in watch_of_one.output())
     assert "cut off" not in watch_of_all.output()
 
-    # A watch leaves the isolated node as soon as it has a choice.
+    # A watch leaves the isolated node as soon as it has a choice, but keeps that node's later write until the next one.
     client.set_names({"single": NODE_ADDRESSES})
+    until(lambda: "is behind this watch" in watch_of_one.output())
+    peers[0].write(CURRENT_VALUE)
     until(lambda: watch_of_one.output().endswith(WATCH_RECOVERED))
 
 

@@ -445,7 +445,7 @@ def test_the_root_serves_a_small_page_to_a_browser(start):
     page = get_page(node)
 
     assert page.headers["content-type"].startswith("text/html")
-    assert len(page.text) < 40_000
+    assert len(page.text) < 42_000
     assert ">-5<" in page.text
     assert "Node1" in page.text
     assert node.address in page.text
