@@ -67,7 +67,9 @@ ROUTES = {
     "/get": "GET If-None-Match after cluster format linearizable seen timeout wait",
     "/set/{value}": "GET POST PUT If-Match Unum-Sent Unum-Shared-Token cluster for force format seen then timeout wait",
     "/set": "POST PUT If-Match Unum-Sent Unum-Shared-Token cluster for force format seen then timeout wait",
-    "/set/bit-{bit}/{state}": "GET POST PUT If-Match Unum-Sent Unum-Shared-Token cluster force format seen timeout wait",
+    "/set/bit-{bit}/{state}": (
+        "GET POST PUT If-Match Unum-Sent Unum-Shared-Token cluster force format seen timeout wait"
+    ),
     "/add/{amount}": "POST If-Match Unum-Sent Unum-Shared-Token cluster format seen timeout wait",
     "/add": "POST If-Match Unum-Sent Unum-Shared-Token cluster format seen timeout wait",
     "/notify/{value}/{generation}": "GET POST Unum-Want-Address alone cluster for format identity notifier then",
@@ -76,7 +78,9 @@ ROUTES = {
     "/check/bit-{bit}/{state}": "GET cluster else format",
     "/status": "GET cluster format",
     "/members": "GET all cluster format",
-    "/watch": "GET Last-Event-ID Unum-Applied after alive cluster failing flags format heartbeats log members name seen state",
+    "/watch": (
+        "GET Last-Event-ID Unum-Applied after alive cluster failing flags format heartbeats log members name seen state"
+    ),
     "/livez": "GET cluster format",
     "/readyz": "GET cluster format",
     "/metrics": "GET cluster format",
