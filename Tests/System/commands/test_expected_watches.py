@@ -115,14 +115,15 @@ def test_a_paused_watch_is_missing_but_one_with_a_slow_command_is_not(start, spa
     until(is_slow_watch_connected)
     assert node.ask("POST /set/1").status == 200
     watch = spawn(f"watch {node.url} --name paused")
-    alarms.await_healthy(node)
+    alarms.await_ended(node, "watch_missing")
+    assert [problem["kind"] for problem in node.cluster_status()["problems"]] == ["not_applied"]
 
     watch.pause()
     detail = alarms.await_raised(node, "watch_missing", timeout=SILENT_WATCH_TIMEOUT)
     assert detail == 'the watch "paused" is connected to n1, but its heartbeats do not arrive'
 
     watch.resume()
-    alarms.await_healthy(node)
+    alarms.await_ended(node, "watch_missing")
 
 
 @pytest.mark.slow
@@ -142,13 +143,13 @@ def test_a_watch_is_missing_while_nobody_reads_its_output(start, spawn, tmp_path
 
 
 @pytest.mark.slow
-def test_the_stream_of_an_unreachable_host_ends_after_a_minute(network):
+def test_the_stream_of_an_unreachable_host_ends_after_a_minute(network, tmp_path):
     node, peer = network.cluster(2, EXPECT_WATCH="site")
     client = network.host("10.0.0.9/24")
     # The command fails after its first run, so `watch_failing` is raised for as long as the stream lasts.
-    client.spawn([PROGRAM, "watch", node.address, "--name", "site", "--exec", "sh", "-c", '[ -z "$UNUM_PREVIOUS" ]'])
-    until(lambda: node.metrics()["unum_http_watchers"] > 0)
-    alarms.await_healthy(node)
+    command = f'touch {tmp_path}/has-run; [ -z "$UNUM_PREVIOUS" ]'
+    client.spawn([PROGRAM, "watch", node.address, "--name", "site", "--exec", "sh", "-c", command])
+    until((tmp_path / "has-run").exists)
     assert node.ask("POST /set/1").status == 200
     detail = alarms.await_raised(node, "watch_failing")
     assert '"site on ' in detail
