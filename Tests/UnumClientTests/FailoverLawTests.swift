@@ -29,7 +29,20 @@ struct FailoverLawTests {
       .sound, .cutOff, .otherCluster, .denies, .behind, .refusesRequest, .losesResponse, .hung,
     ]
     for behaviours in Self.triples(of: answers) {
-      for order in orders { try checkLaws(kind, zip(behaviours, order).map(SimulatedNode.init), name: name) }
+      for order in orders {
+        try checkLaws(kind, zip(behaviours, order).map { SimulatedNode(behaviour: $0, latency: $1) }, name: name)
+      }
+    }
+  }
+
+  /// Only a plain read meets a 401 before the choice, because the other calls probe a route that needs no token.
+  @Test func `the laws hold for a read without the cluster's name at nodes that ask for the token`() throws {
+    let orders = Self.triples(of: [Duration.milliseconds(1), .milliseconds(350), .seconds(3)])
+    for behaviours in Self.triples(of: [Behaviour.sound, .cutOff, .otherCluster, .denies, .closed, .hung]) {
+      for order in orders {
+        let nodes = zip(behaviours, order).map { SimulatedNode(behaviour: $0, latency: $1, needsToken: true) }
+        try checkLaws(.read, nodes, name: nil)
+      }
     }
   }
 
@@ -41,6 +54,7 @@ struct FailoverLawTests {
       call.sendsNothingAfterUnknownOutcome, mayChoose && call.keeps(to: call.cluster),
       mustRefuse || call.usesSoundNode(of: call.cluster), mustRefuse || call.namesEachAddress,
       name == nil || call.waitsForNoTimeout, call.hasConflict == mustRefuse,
+      call.tokenRecipients.allSatisfy { nodes[$0].head?.cluster == call.cluster },
     ]
     guard let broken = laws.firstIndex(of: false) else { return }
     try #require(Bool(false), "law \(broken + 1) is broken by \(nodes): \(call.error?.description ?? "served")")

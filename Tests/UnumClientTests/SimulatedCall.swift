@@ -16,8 +16,10 @@ struct SimulatedNode: CustomStringConvertible {
   var behaviour: Behaviour
   /// How long each response takes.
   var latency = Duration.milliseconds(1)
+  /// Whether the node asks for a token, and is on another machine without TLS.
+  var needsToken = false
 
-  var description: String { "\(behaviour) after \(latency)" }
+  var description: String { "\(behaviour) after \(latency)\(needsToken ? " with a token" : "")" }
   var responseTime: Duration { behaviour == .hung ? Self.timeout : latency }
 
   /// Nil if the node answers nothing.
@@ -57,6 +59,11 @@ struct SimulatedNode: CustomStringConvertible {
       return .failure(failure)
     }
     if let cluster, cluster != head.cluster { return .failure(NodeError(node, head: head, expecting: cluster)) }
+    if needsToken, !isProbe, cluster == nil {
+      var failure = NodeError(node, Self.refusal(401, "token_needed", by: behaviour))
+      failure.isTokenWithheld = true
+      return .failure(failure)
+    }
     guard !isProbe, let fault = Self.requestFaults[behaviour] else { return .success(head) }
     return .failure(NodeError(node, fault))
   }
@@ -78,6 +85,8 @@ struct SimulatedCall {
   private(set) var requests: [(index: Int, cluster: String?)] = []
   /// The index of each node whose answer to a probe has arrived, in the order of arrival.
   private(set) var answers: [Int] = []
+  /// The index of each node that got the token with a first try.
+  private(set) var tokenRecipients: [Int] = []
   /// Whether the write was refused, because it has heard of two clusters.
   private(set) var hasConflict = false
   /// The index of the node that has served the call.
@@ -120,10 +129,12 @@ struct SimulatedCall {
       let index = index(of: node)
       let result = nodes[index].respond(as: node, toProbe: kind != .read, naming: failover.cluster)
       probes.append((index, elapsed))
+      if failover.owesToken(to: node) { tokenRecipients.append(index) }
       openProbes.append((index, elapsed + nodes[index].responseTime, result))
     case .send(let node):
       let index = index(of: node)
       requests.append((index, failover.cluster))
+      if failover.owesToken(to: node) { tokenRecipients.append(index) }
       elapsed += nodes[index].responseTime
       let result = nodes[index].respond(as: node, toProbe: false, naming: failover.cluster)
       failover.record(result, of: node, at: now, in: &table)

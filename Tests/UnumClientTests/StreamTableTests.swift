@@ -45,4 +45,16 @@ final class StreamTableTests {
     table[second.id]?.needsToken = true
     #expect(!add(to: balancer, as: .followed).needsToken)
   }
+
+  @Test(arguments: [(cluster: "shop", getsToken: true), (cluster: "staging", getsToken: false)])
+  func `a denied stream starts once more, with the token only in the chosen cluster`(cluster: String, getsToken: Bool)
+    throws
+  {
+    _ = add(to: try Endpoint("other"), as: .followed)
+    let denied = add(to: balancer, as: .followed)
+    table[denied.id]?.denial = NodeHeaders(state: .ready, cluster: cluster)
+
+    #expect(table.releaseDeniedStreams(in: "shop").map(\.needsToken) == [getsToken])
+    #expect(!table.hasDeniedStreams)
+  }
 }

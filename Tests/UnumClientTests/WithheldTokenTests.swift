@@ -3,6 +3,7 @@
 import NIOConcurrencyHelpers
 import TestHelpers
 import Testing
+import UnumText
 
 @testable import UnumClient
 
@@ -78,7 +79,8 @@ import Testing
     async throws
   {
     let server = try await server(withoutToken: reply)
-    let member = try #require(try client("unused", token: "secret").member(at: server.address, ip: "127.0.0.1"))
+    let client = try client("unused", token: "secret") { $0.cluster = FakeNode.cluster }
+    let member = try #require(client.member(at: server.address, ip: "127.0.0.1"))
 
     _ = try? await member.history(as: [String: Int].self)
 
@@ -90,7 +92,7 @@ import Testing
     let server = try await server(withoutToken: Self.denial, withToken: .events(of: 5))
     let client = try remoteClient(of: server)
     let (isOpen, wasTokenNeeded) = (NIOLockedValueBox(false), NIOLockedValueBox(false))
-    var request = ClientRequest("watch")
+    var request = ClientRequest("watch", cluster: client.cluster)
     request.isStream = true
     request.sendsTokenAtOnce = sendsTokenAtOnce
     request.onTokenNeeded = { wasTokenNeeded.withLockedValue { $0 = true } }
@@ -103,6 +105,81 @@ import Testing
     await server.waitForClosedConnections(server.requests.count)
     #expect(server.requests.map(\.hasToken) == tries)
     #expect(wasTokenNeeded.withLockedValue { $0 } == !sendsTokenAtOnce)
+  }
+
+  // MARK: Without the cluster's name
+
+  /// A client that has one name for each server, and no cluster.
+  private func namelessClient(of servers: [FakeNode]) throws -> ClusterClient {
+    let hosts = servers.indices.map { "remote\($0)" }
+    return try client(token: "secret") { configuration in
+      configuration.addresses = zip(servers, hosts).map { $0.address.replacing("127.0.0.1", with: $1) }
+      for host in hosts { configuration.http.dnsOverride[host] = "127.0.0.1" }
+    }
+  }
+
+  private func staleServer() async throws -> FakeNode {
+    try await server(withoutToken: Self.denial.fromOtherCluster, withToken: Self.denial.fromOtherCluster)
+  }
+
+  @Test(arguments: [denial, .notANode(401)], [true, false])
+  func `a lone address gets the token with the second request`(reply: FakeNode.Reply, isWrite: Bool) async throws {
+    let server = try await server(withoutToken: reply)
+    let client = try namelessClient(of: [server])
+
+    if isWrite { try await client.set(5) } else { _ = try await client.read() }
+
+    #expect(server.requests.map(\.hasToken) == [false, true])
+  }
+
+  @Test(arguments: [0, 1, 2])
+  func `a status gives the token only to the cluster on which two addresses agree`(staleIndex: Int) async throws {
+    var member = Member(name: "n1", address: Address(ipv4: 0x0A00_0001, port: 7946))
+    member.isSelf = true
+    let report = ClusterStatus(
+      cluster: FakeNode.cluster, size: nil, stamp: .initial, timeLeft: nil, members: [member], own: [], voters: [],
+      proposer: nil)
+    let reply = FakeNode.Reply.node(200, JSON.text(report))
+    let (reporter, other) = (
+      try await server(withoutToken: Self.denial, withToken: reply),
+      try await server(withoutToken: Self.denial, withToken: reply)
+    )
+    let stale = try await staleServer()
+    var servers = [reporter, other]
+    servers.insert(stale, at: staleIndex)
+
+    let status = try await namelessClient(of: servers).status()
+
+    #expect(stale.requests.map(\.hasToken) == [false])
+    #expect(other.requests.map(\.hasToken) == [false, true])
+    try #require(status.problems.count == 1)
+    #expect(status.problems[0].description.contains("belongs to another cluster"))
+  }
+
+  @Test func `a status that fails names the other cluster, and asks for no token there`() async throws {
+    let refusing = try await server(withoutToken: Self.denial, withToken: Self.denial)
+    let stale = try await staleServer()
+
+    let error = try await #require(throws: StoreError.self) {
+      try await namelessClient(of: [refusing, stale]).status()
+    }
+
+    #expect(error.failures.map(\.verdict) == [.otherCluster, .denied])
+  }
+
+  @Test func `a watch gives the token only to the cluster that it has chosen`() async throws {
+    let sound = try await server(withoutToken: Self.denial, withToken: .events(of: 5))
+    let stale = try await staleServer()
+    let events = try namelessClient(of: [sound, stale]).watchWithWarnings().makeAsyncIterator()
+
+    #expect(try await events.next() == .value(Stamp(generation: 5, value: 5)))
+    guard case .warning(.otherCluster) = try await events.next() else {
+      Issue.record("the watch does not warn of the stale address")
+      return
+    }
+
+    #expect(sound.requests.map(\.hasToken) == [false, true])
+    #expect(stale.requests.allSatisfy { !$0.hasToken })
   }
 }
 

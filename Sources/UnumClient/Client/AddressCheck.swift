@@ -67,6 +67,11 @@ struct AddressCheck: Sendable {
     }
   }
 
+  var evidence: ClusterEvidence {
+    guard let answer else { return ClusterEvidence(failure?.head, at: node, isAwaited: false) }
+    return .cluster(answer.cluster, address: node.given)
+  }
+
   var isUnreachable: Bool { failure?.step == .connection }
 
   /// Nil if the address passes, or if the report already has its fault.

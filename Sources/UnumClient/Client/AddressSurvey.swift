@@ -28,6 +28,17 @@ struct AddressSurvey {
   /// Records that a node which had answered has failed to give its report.
   mutating func record(_ failure: NodeError, of node: Endpoint) { checksByID[node.id]?.outcome = .failed(failure) }
 
+  /// The nodes whose check has ended because the token was withheld.
+  var nodesAskingForToken: [Endpoint] { checks.filter { $0.failure?.isTokenWithheld == true }.map(\.node) }
+
+  /// Records that such nodes of other clusters get no token.
+  mutating func failNodesAskingForToken(outside cluster: String) {
+    for node in nodesAskingForToken {
+      guard let head = checksByID[node.id]?.failure?.head, head.cluster != cluster else { continue }
+      record(NodeError(node, head: head, expecting: cluster), of: node)
+    }
+  }
+
   /// The node to ask for the report; the first among equals, and nil if none has answered.
   var bestReporter: (node: Endpoint, answer: AddressCheck.Answer)? {
     let candidates = checks.compactMap { check in check.answer.map { (node: check.node, answer: $0) } }

@@ -14,10 +14,6 @@ extension ClusterClient {
 
   private typealias ProbeResult = Result<NodeHeaders, NodeError>
 
-  /// How long ``chooseCluster()`` waits for addresses that its choice does not need. It allows for a round trip around
-  /// the world.
-  private static let laterAddressTimeout: Duration = .milliseconds(300)
-
   /// Asks one node after the other, without ending earlier attempts, until one succeeds or the task is cancelled.
   ///
   /// Several nodes may get the request, so it must be a read, or a conditional write with the same condition in every
@@ -108,7 +104,7 @@ extension ClusterClient {
       for (index, node) in nodes.enumerated() {
         tasks.addTask { (index, await self.probe(node)) }
       }
-      for timeLimit in [Self.laterAddressTimeout, ClusterEvidence.timeout] {
+      for timeLimit in [ClusterEvidence.laterAddressTimeout, ClusterEvidence.timeout] {
         tasks.addTask {
           try? await Task.sleep(for: timeLimit)
           return nil
@@ -125,7 +121,7 @@ extension ClusterClient {
         }
         chosen = evidence.awaitsSecondAnswer ? nil : evidence.chosenCluster
         if !results.contains(nil) { break }
-        if chosen != nil, elapsed >= Self.laterAddressTimeout { break }
+        if chosen != nil, elapsed >= ClusterEvidence.laterAddressTimeout { break }
       }
       return (chosen, results)
     }

@@ -35,22 +35,32 @@ extension ClusterClient {
   }
 
   private func survey(_ nodes: [Endpoint]) async -> AddressSurvey {
+    var survey = AddressSurvey(of: nodes)
+    var request = ClientRequest("members", cluster: cluster)
+    await check(nodes, with: request, into: &survey)
+    guard let chosen = survey.checks.map(\.evidence).chosenCluster else { return survey }
+    survey.failNodesAskingForToken(outside: chosen)
+    request.cluster = chosen
+    request.sendsTokenAtOnce = true
+    await check(survey.nodesAskingForToken, with: request, into: &survey)
+    return survey
+  }
+
+  private func check(_ nodes: [Endpoint], with request: ClientRequest, into survey: inout AddressSurvey) async {
     await withTaskGroup(of: (check: AddressCheck, members: [Member]).self) { tasks in
-      var survey = AddressSurvey(of: nodes)
       for (index, node) in nodes.enumerated() {
         if index >= Self.maximumOpenChecks, let result = await tasks.next() {
           survey.record(result.check, listing: result.members)
         }
-        _ = tasks.addTaskUnlessCancelled { await self.check(node) }
+        _ = tasks.addTaskUnlessCancelled { await self.check(node, with: request) }
       }
       for await result in tasks { survey.record(result.check, listing: result.members) }
-      return survey
     }
   }
 
-  private func check(_ node: Endpoint) async -> (check: AddressCheck, members: [Member]) {
+  private func check(_ node: Endpoint, with request: ClientRequest) async -> (check: AddressCheck, members: [Member]) {
     do throws(NodeError) {
-      let response = try await transport.send(ClientRequest("members", cluster: cluster), to: node)
+      let response = try await transport.send(request, to: node)
       let view: ClusterStatus = try response.decoded()
       guard let answer = AddressCheck.Answer(view, state: response.head.state) else {
         throw NodeError(node, .broken("its member list lacks the node itself"))

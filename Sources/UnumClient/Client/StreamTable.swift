@@ -23,6 +23,8 @@ struct StreamTable {
     var isEstablished = false
     /// Whether the address has asked for the token, of this stream or of one that was open when this one began.
     var needsToken = false
+    /// The headers of the node's 401, while the stream waits for the watch to choose its cluster.
+    var denial: NodeHeaders?
     var cancel: @Sendable () -> Void = {}
   }
 
@@ -39,6 +41,8 @@ struct StreamTable {
     streams.values.contains { $0.node.id == node.id && $0.role == role }
   }
 
+  var hasDeniedStreams: Bool { streams.values.contains { $0.denial != nil } }
+
   mutating func add(to node: Endpoint, as role: Role, failureReport: String?) -> Stream {
     lastID += 1
     // A try without the token would take a turn at a balancer, so each repetition could reach the same cut-off node.
@@ -54,6 +58,17 @@ struct StreamTable {
     streams[stream.id]?.role = .followed
     streams[stream.id]?.isEstablished = true
     return replaced.first
+  }
+
+  /// Ends the wait of the streams that have a denial, and returns them for the caller to start again. Only those whose
+  /// node is of this cluster carry the token at once.
+  mutating func releaseDeniedStreams(in cluster: String) -> [Stream] {
+    streams.values.filter { $0.denial != nil }.map { stream in
+      var released = stream
+      released.needsToken = released.denial.take()?.cluster == cluster
+      streams[stream.id] = released
+      return released
+    }
   }
 
   /// Removes and returns these streams, which the caller must cancel.

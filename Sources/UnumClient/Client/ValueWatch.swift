@@ -136,6 +136,7 @@ public struct ValueWatch: AsyncSequence, Sendable {
         guard !Task.isCancelled, !Task.isShuttingDownGracefully else { break }
         // Heartbeats are sent from here, and not by a timer, so that they stop while the reader hangs.
         streams.sendDueHeartbeats()
+        streams.restartDeniedStreams()
         if let event = try streams.nextEvent() { return event }
       }
       return nil
@@ -372,8 +373,10 @@ private final class WatchConnections: Sendable {
     }
   }
 
-  private func start(_ stream: Stream) {
-    let request = request(for: stream)
+  /// - Parameter cluster: the cluster that the watch has chosen, which the client adopts only with the first value.
+  private func start(_ stream: Stream, in cluster: String? = nil) {
+    var request = request(for: stream)
+    if let cluster { request.cluster = cluster }
     let isNamed = request.query["name"] != nil
     let cancel = client.transport.start(request, to: stream.node) { part in
       let replaced = try self.state.withLockedValue { try $0.partReceived(part, on: stream.id, isNamed: isNamed) }
@@ -383,10 +386,31 @@ private final class WatchConnections: Sendable {
       self.wake.yield()
     } onEnd: { failure in
       guard let failure else { return self.streamEnded(stream.id, with: nil) }
+      if failure.isTokenWithheld, let denial = failure.head { return self.hold(stream, after: denial) }
       failure.diagnosed(on: self.client.loop).whenSuccess { self.streamEnded(stream.id, with: $0) }
     }
     state.withLockedValue { $0.streams[stream.id]?.cancel = cancel }
     if !isWanted(stream) { cancel() }
+  }
+
+  /// Lets a stream wait whose node has asked for the token before the watch has chosen its cluster.
+  private func hold(_ stream: Stream, after denial: NodeHeaders) {
+    state.withLockedValue { state in
+      guard state.streams[stream.id] != nil else { return }
+      state.streams[stream.id]?.denial = denial
+      state.machine.tokenWithheld(from: stream.node, after: denial)
+    }
+    wake.yield()
+  }
+
+  /// Starts the waiting streams again, once the watch has chosen its cluster. Nodes of other clusters then refuse them.
+  func restartDeniedStreams() {
+    let released: (cluster: String, streams: [Stream])? = state.withLockedValue { state in
+      guard state.streams.hasDeniedStreams, let cluster = state.machine.clusterForToken(at: .now) else { return nil }
+      return (cluster, state.streams.releaseDeniedStreams(in: cluster))
+    }
+    guard let (cluster, streams) = released else { return }
+    for stream in streams { start(stream, in: cluster) }
   }
 
   private func request(for stream: Stream) -> ClientRequest {

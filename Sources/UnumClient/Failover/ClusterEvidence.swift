@@ -1,6 +1,7 @@
 // How a client that was not given its cluster's name chooses the cluster: it takes that of the first address that
 // answers, even with a denial, or the one on which two addresses agree. One address may be stale, and lead to another
-// cluster. A write cannot be taken back, so it first waits for a second answer.
+// cluster. A write cannot be taken back, so it first waits for a second answer. Without TLS, only the chosen
+// cluster gets the token.
 //
 // Rejected: stopping a client without a token at the first denial. That needed checks in every kind of call, stopped
 // watches for good, and still let an outdated token write to an open cluster at a later address.
@@ -15,6 +16,9 @@ enum ClusterEvidence {
 
   /// How long a client waits for a silent address.
   static let timeout = EndpointResolver.precedenceTimeout
+  /// How long a client that asks all addresses at once waits for those that its choice does not need. It allows for a
+  /// round trip around the world.
+  static let laterAddressTimeout: Duration = .milliseconds(300)
 
   init(_ head: NodeHeaders?, at node: Endpoint, isAwaited: Bool) {
     if let head {
@@ -31,16 +35,20 @@ extension [ClusterEvidence] {
   var chosenCluster: String? { agreedCluster ?? firstCluster }
 
   /// Whether fewer than two addresses have answered, and another still may.
-  var awaitsSecondAnswer: Bool {
+  var awaitsSecondAnswer: Bool { answeredAddresses.count < 2 && awaitsAnotherAddress }
+
+  /// Whether no two addresses agree, and another one may still answer.
+  var awaitsAgreement: Bool { agreedCluster == nil && awaitsAnotherAddress }
+
+  var answeredAddresses: Set<String> { Set(answers.map(\.address)) }
+
+  private var awaitsAnotherAddress: Bool {
     let answered = answeredAddresses
-    guard answered.count < 2 else { return false }
     return contains { evidence in
       guard case .awaited(let address) = evidence else { return false }
       return !answered.contains(address)
     }
   }
-
-  var answeredAddresses: Set<String> { Set(answers.map(\.address)) }
 
   private var answers: [(cluster: String, address: String)] {
     compactMap { evidence in

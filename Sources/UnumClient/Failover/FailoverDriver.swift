@@ -66,7 +66,7 @@ private final class Call<Value: Sendable> {
   private let attempt: FailoverDriver.Attempt<Value>
   private let startedAt = ContinuousClock.now
   private var failover: Failover
-  private var request: ClientRequest
+  private let request: ClientRequest
   private var responses: [Endpoint.ID: Served<Value>] = [:]
 
   init(
@@ -103,16 +103,21 @@ private final class Call<Value: Sendable> {
     // In the other order, we could miss a look-up that ends between the two lines.
     let expectsMore = driver.resolver.expectsLookupResult
     let nodes = driver.resolver.nodes
-    let step = driver.table.withLockedValue { table in
+    return driver.table.withLockedValue { table in
       failover.update(table.ordered(nodes, at: startedAt), expectsMore: expectsMore)
       return failover.nextStep(at: .now, with: &table)
     }
+  }
+
+  private func request(to node: Endpoint) -> ClientRequest {
+    var request = self.request
     request.cluster = failover.cluster
-    return step
+    request.sendsTokenAtOnce = failover.owesToken(to: node)
+    return request
   }
 
   private func probe(of node: Endpoint) -> @Sendable () async -> Void {
-    { [kind = failover.kind, transport = driver.transport, request, attempt, wake] in
+    { [kind = failover.kind, transport = driver.transport, request = request(to: node), attempt, wake] in
       do throws(NodeError) {
         let answer: Served<Value?>
         if kind == .read {
@@ -130,7 +135,7 @@ private final class Call<Value: Sendable> {
 
   private func send(to node: Endpoint) async {
     do throws(NodeError) {
-      let response = try await attempt(node, request)
+      let response = try await attempt(node, request(to: node))
       responses[node.id] = response
       record(.success(response.head), of: node)
     } catch {

@@ -56,6 +56,9 @@ public struct NodeError: Error, Equatable {
   var wasSent = true
   /// Whether the request was a write.
   var isWrite = false
+  /// Whether the node has asked for our token, and got none because the request named no cluster. The caller repeats
+  /// the request once it has chosen one.
+  var isTokenWithheld = false
   /// The headers of the node's response; nil if no node has responded.
   let head: NodeHeaders?
   /// Why a proxy has not passed the request on, if that is certain.

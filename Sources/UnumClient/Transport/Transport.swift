@@ -113,7 +113,8 @@ final class Transport: Sendable {
   /// Begins a request, and returns a function that cancels it.
   ///
   /// If the address gets no token at first, a 401 starts a second exchange with the token. We do not remember that for
-  /// later requests, because another server may have the address by then.
+  /// later requests, because another server may have the address by then. A node's 401 to a request without a cluster
+  /// ends the request (``NodeError/isTokenWithheld``), because the address may be a stale one among several.
   func start(
     _ request: ClientRequest, to node: Endpoint, onPart: @escaping @Sendable (Exchange.Part) throws -> Void,
     onEnd: @escaping @Sendable (NodeError?) -> Void
@@ -128,7 +129,9 @@ final class Transport: Sendable {
     let exchanges = ExchangeGroup()
     exchanges.add(
       startExchange(request, with: node, sendsToken: false, onPart: onPart) { [self] failure in
-        guard let failure, failure.asksForToken(at: node), !exchanges.isCancelled else { return onEnd(failure) }
+        guard var failure, failure.asksForToken(at: node), !exchanges.isCancelled else { return onEnd(failure) }
+        failure.isTokenWithheld = failure.isFromNode && request.cluster == nil
+        if failure.isTokenWithheld { return onEnd(failure) }
         request.onTokenNeeded?()
         exchanges.add(startExchange(request, with: node, sendsToken: true, onPart: onPart, onEnd: onEnd))
       })

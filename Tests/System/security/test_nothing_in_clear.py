@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from unum_harness.certificates import tls_options
 from unum_harness.cluster import is_formed
-from unum_harness.commands import ExitStatus, unum, write_secret
+from unum_harness.commands import ExitStatus, unum, unum_command, write_secret
 from unum_harness.stamp import Stamp
 from unum_harness.tools.packet_sockets import ETH_P_ALL, MAXIMUM_PACKET_SIZE, dropped_packet_count, enlarge_buffer
 from unum_harness.waiting import repeating, until
@@ -282,6 +282,36 @@ def test_a_command_that_lacks_https_or_reaches_another_cluster_shows_no_token(ho
     traffic = capture.finish()
     assert b"POST /set/1" in traffic
     assert ADMIN_TOKEN.encode() not in traffic
+
+
+def test_a_command_without_the_clusters_name_shows_no_token_to_a_stale_address(hosts, network, tmp_path):
+    first, second, stale_host = hosts
+    client_host = network.host("10.0.0.4/24")
+    options = ["--cluster", CLUSTER_NAME, "--size", "2", "--join", "10.0.0.1"]
+    nodes = [host.start(*options, tokens=TOKENS) for host in (first, second)]
+    stale_host.start("--cluster", "staging", tokens=TOKENS)
+    until(lambda: nodes[0].write("7?wait=all", ADMIN))
+    token_file = write_secret(tmp_path / "tokens", TOKENS)
+    capture = Capture([stale_host])
+
+    def run(arguments):
+        return unum(arguments, wrapper=client_host.nsenter, UNUM_TOKEN_FILE=token_file)
+
+    for addresses in "10.0.0.1 10.0.0.2 10.0.0.3", "10.0.0.3 10.0.0.1 10.0.0.2":
+        assert "10.0.0.3:8080 belongs to another cluster" in run(f"status {addresses}").stdout
+
+    log = tmp_path / "watch.log"
+    client_host.spawn(unum_command("watch 10.0.0.1 10.0.0.2 10.0.0.3"), {"UNUM_TOKEN_FILE": token_file}, log=log)
+    until(lambda: "10.0.0.3:8080 belongs to another cluster" in log.read_text())
+    assert "7" in log.read_text().splitlines()
+
+    # A read asks the stale address beside the silent first one, and then takes the cluster of the second.
+    first.drop("iif eth0 meta l4proto tcp")
+    assert run("get 10.0.0.1 10.0.0.2 10.0.0.3").stdout == "7\n"
+
+    traffic = capture.finish()
+    assert all(request in traffic for request in (b"GET /members", b"GET /watch", b"GET /get"))
+    assert b"\r\nAuthorization: " not in traffic
 
 
 @contextlib.contextmanager
