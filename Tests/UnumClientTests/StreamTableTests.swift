@@ -55,6 +55,7 @@ final class StreamTableTests {
     table[denied.id]?.denial = NodeHeaders(state: .ready, cluster: cluster)
 
     #expect(table.releaseDeniedStreams(in: "shop").map(\.needsToken) == [getsToken])
+    #expect(table[denied.id]?.needsToken == getsToken)
     #expect(!table.hasDeniedStreams)
   }
 }

@@ -167,6 +167,15 @@ import UnumText
     #expect(error.failures.map(\.verdict) == [.otherCluster, .denied])
   }
 
+  @Test func `a status gives its token to the second address if the first has failed`() async throws {
+    let broken = try await server(withoutToken: .close(""))
+    let refusing = try await server(withoutToken: Self.denial, withToken: Self.denial)
+
+    _ = try? await namelessClient(of: [broken, refusing]).status()
+
+    #expect(refusing.requests.map(\.hasToken) == [false, true])
+  }
+
   @Test func `a watch gives the token only to the cluster that it has chosen`() async throws {
     let sound = try await server(withoutToken: Self.denial, withToken: .events(of: 5))
     let stale = try await staleServer()
@@ -179,6 +188,7 @@ import UnumText
     }
 
     #expect(sound.requests.map(\.hasToken) == [false, true])
+    #expect(sound.targets.map { $0.contains("cluster=") } == [false, true])
     #expect(stale.requests.allSatisfy { !$0.hasToken })
   }
 }
