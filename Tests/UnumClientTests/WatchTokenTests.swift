@@ -1,4 +1,4 @@
-// Which cluster gets the token of a watch that was given no name, in virtual time.
+// Which cluster gets the token of a watch that was given no name, and what it reports meanwhile. The time is virtual.
 
 import Testing
 
@@ -56,6 +56,54 @@ final class WatchTokenTests {
     for index in nodes.indices { deny(at: index, in: "shop") }
 
     #expect(try machine.nextEvent(at: start + .seconds(3)) == nil)
+  }
+
+  @Test func `a node that has come up and asks for the token is no failure, although the others have failed`() throws {
+    for node in nodes { _ = machine.streamEnded(from: node, with: NodeError(node, .nobodyListens)) }
+    deny(at: 1, in: "shop")
+    #expect(try machine.nextEvent(at: start + .seconds(2)) == nil)
+
+    _ = machine.streamEnded(from: nodes[1], with: nil)
+    #expect(throws: StoreError.self) { try machine.nextEvent(at: start + .seconds(2)) }
+  }
+
+  @Test func `a watch that retries warns only after the token was tried, and only once`() throws {
+    machine = WatchStateMachine(cluster: nil, last: nil, retriesAtStart: true, at: start)
+    _ = machine.update(nodes, at: start)
+    for node in nodes { _ = machine.streamEnded(from: node, with: NodeError(node, .nobodyListens)) }
+    var warningCount = 0
+
+    for second in 1...5 {
+      deny(at: 0, in: "shop")
+      #expect(try machine.nextEvent(at: start + .seconds(second)) == nil)
+      _ = machine.streamEnded(from: nodes[0], with: nil)
+      if try machine.nextEvent(at: start + .seconds(second)) != nil { warningCount += 1 }
+    }
+
+    #expect(warningCount == 1)
+  }
+
+  private func open(at index: Int, state: Readiness, generation: Int) throws {
+    try machine.partReceived(.head(NodeHeaders(state: state, cluster: "shop")), from: nodes[index])
+    for line in ["event: value", #"data: {"generation":\#(generation),"value":5}"#, ""] {
+      try machine.partReceived(.line(line), from: nodes[index])
+    }
+  }
+
+  @Test func `a cut-off node that is quicker with the token does not begin the watch`() throws {
+    for index in [1, 2] { deny(at: index, in: "shop") }
+    try open(at: 1, state: .cutOff, generation: 9)
+    #expect(try machine.nextEvent(at: start + .seconds(3)) == nil)
+
+    try open(at: 2, state: .ready, generation: 3)
+    #expect(try machine.nextEvent(at: start + .seconds(3)) == .value(Stamp(generation: 3, value: 5)))
+  }
+
+  @Test func `a denial of a second stream does not silence the open one`() throws {
+    try open(at: 0, state: .cutOff, generation: 9)
+    deny(at: 0, in: "shop")
+
+    #expect(try machine.nextEvent(at: start + .seconds(3)) == .value(Stamp(generation: 9, value: 5)))
   }
 
   @Test func `a watch that has its cluster keeps to it`() {

@@ -176,6 +176,25 @@ import UnumText
     #expect(refusing.requests.map(\.hasToken) == [false, true])
   }
 
+  @Test func `most nodes of the first name choose a status's cluster, however many a later name has`() {
+    let first = ["staging", "shop", "shop"].map { ClusterEvidence.cluster($0, address: "first") }
+    let later = Array(repeating: ClusterEvidence.cluster("test", address: "later"), count: 5)
+
+    #expect(([.nothing] + first + later).clusterByAllAnswers == "shop")
+  }
+
+  @Test func `a read that waits for a silent address asks only one node of a later name`() throws {
+    let name = try Endpoint("name")
+    let pool = try client("unused").transport.connections
+    let endpoints = [SimulatedCall.endpoints[0]] + (1...5).map { name.pinned(to: "10.0.1.\($0)", with: pool) }
+    let nodes = Array(repeating: SimulatedNode(behaviour: .sound, needsToken: true), count: 5)
+
+    let call = SimulatedCall(.read, [SimulatedNode(behaviour: .hung)] + nodes, cluster: nil, endpoints: endpoints)
+
+    #expect(call.probes.map(\.index) == [0, 1, 1])
+    #expect(call.server == 1)
+  }
+
   @Test func `a watch gives the token only to the cluster that it has chosen`() async throws {
     let sound = try await server(withoutToken: Self.denial, withToken: .events(of: 5))
     let stale = try await staleServer()

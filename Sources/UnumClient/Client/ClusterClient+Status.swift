@@ -38,7 +38,7 @@ extension ClusterClient {
     var survey = AddressSurvey(of: nodes)
     var request = ClientRequest("members", cluster: cluster)
     await check(nodes, with: request, into: &survey)
-    guard let chosen = survey.checks.map(\.evidence).chosenCluster else { return survey }
+    guard let chosen = survey.checks.map(\.evidence).clusterByAllAnswers else { return survey }
     survey.failNodesAskingForToken(outside: chosen)
     request.cluster = chosen
     request.sendsTokenAtOnce = true

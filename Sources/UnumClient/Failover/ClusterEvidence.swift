@@ -1,7 +1,7 @@
 // How a client that was not given its cluster's name chooses the cluster: it takes that of the first address that
 // answers, even with a denial, or the one on which two addresses agree. One address may be stale, and lead to another
-// cluster. A write cannot be taken back, so it first waits for a second answer. Without TLS, only the chosen
-// cluster gets the token.
+// cluster. A write cannot be taken back, so it first waits for a second answer. A node that asks for a withheld
+// token gets it only if its cluster is chosen.
 //
 // Rejected: stopping a client without a token at the first denial. That needed checks in every kind of call, stopped
 // watches for good, and still let an outdated token write to an open cluster at a later address.
@@ -33,6 +33,16 @@ extension [ClusterEvidence] {
   /// The cluster on which two addresses agree, or else that of the first address that has answered. It is nil if none
   /// has answered, or while an earlier one is awaited.
   var chosenCluster: String? { agreedCluster ?? firstCluster }
+
+  /// The choice once all nodes have answered or failed. The order of the nodes behind a name is random, so most of the
+  /// first address's nodes decide for it.
+  var clusterByAllAnswers: String? {
+    if let agreedCluster { return agreedCluster }
+    let answers = answers
+    let clusters = answers.filter { $0.address == answers.first?.address }.map(\.cluster)
+    let counts = Dictionary(grouping: clusters) { $0 }.mapValues(\.count)
+    return clusters.max { counts[$0, default: 0] < counts[$1, default: 0] }
+  }
 
   /// Whether fewer than two addresses have answered, and another still may.
   var awaitsSecondAnswer: Bool { answeredAddresses.count < 2 && awaitsAnotherAddress }
