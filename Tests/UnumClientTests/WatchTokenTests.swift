@@ -93,17 +93,31 @@ final class WatchTokenTests {
   @Test func `a cut-off node that is quicker with the token does not begin the watch`() throws {
     for index in [1, 2] { deny(at: index, in: "shop") }
     try open(at: 1, state: .cutOff, generation: 9)
-    #expect(try machine.nextEvent(at: start + .seconds(3)) == nil)
+    #expect(try machine.nextEvent(at: start + .seconds(2)) == nil)
 
     try open(at: 2, state: .ready, generation: 3)
-    #expect(try machine.nextEvent(at: start + .seconds(3)) == .value(Stamp(generation: 3, value: 5)))
+    #expect(try machine.nextEvent(at: start + .seconds(2)) == .value(Stamp(generation: 3, value: 5)))
   }
 
   @Test func `a denial of a second stream does not silence the open one`() throws {
     try open(at: 0, state: .cutOff, generation: 9)
     deny(at: 0, in: "shop")
 
+    #expect(try machine.nextEvent(at: start + .seconds(2)) == .value(Stamp(generation: 9, value: 5)))
+  }
+
+  @Test func `a stream that hangs after its denial delays a cut-off node's value by a second at most`() throws {
+    try open(at: 0, state: .cutOff, generation: 9)
+    deny(at: 1, in: "shop")
+
     #expect(try machine.nextEvent(at: start + .seconds(3)) == .value(Stamp(generation: 9, value: 5)))
+  }
+
+  @Test func `retries that overlap do not hide that all nodes have failed`() {
+    for node in nodes { _ = machine.streamEnded(from: node, with: nil) }
+    deny(at: 1, in: "shop")
+
+    #expect(throws: StoreError.self) { try machine.nextEvent(at: start + .seconds(3)) }
   }
 
   @Test func `a watch that has its cluster keeps to it`() {
