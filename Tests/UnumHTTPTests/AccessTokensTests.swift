@@ -13,7 +13,7 @@ struct AccessTokensTests {
     let writeToken = Self.token + "+/="
     let text = "\(byteOrderMark)# ours\r\n\nread \(Self.token)\r\n\twrite   \(writeToken)\n"
 
-    let tokens = try AccessTokens.tokens(in: Array(text.utf8))
+    let tokens = try AccessTokens.tokens(in: text)
 
     #expect(tokens.map(\.scope) == [.read, .write])
     #expect(tokens.map(\.bytes.count) == [Self.token.count, writeToken.count])
@@ -29,13 +29,14 @@ struct AccessTokensTests {
     ("read \(token) x y", "line 1 is not"),
     ("read \(token) \(token)", "is not a name"),
     ("read \(token) #ours", "is not a name"),
+    ("write \(token) a\n\nread \(token) b", "line 3 repeats the token of line 1"),
     ("read short", "has 5 characters"),
     ("read \(token)\"", "no request may carry"),
     ("read " + String(repeating: "x", count: 257), "has 257 characters"),
     ("read " + String(repeating: "aF0", count: 10), "has 30 hexadecimal digits"),
   ])
   func `an error names the line, and never the token`(text: String, problem: String) {
-    let error = #expect(throws: SecretError.self) { try AccessTokens.tokens(in: Array(text.utf8)) }
+    let error = #expect(throws: SecretError.self) { try AccessTokens.tokens(in: text) }
     #expect(error?.problem.contains(problem) == true)
     #expect(!String(describing: error).contains(Self.token))
   }

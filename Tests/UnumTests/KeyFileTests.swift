@@ -19,7 +19,7 @@ import UnumText
   }
 
   private func parse(_ text: String, mode: EncryptionMode = .require) throws(SecretError) -> KeyRing<ClusterKey> {
-    try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
+    try ClusterKeys.ring(in: text, mode: mode)
   }
 
   @Test func `a file has a key on each line, and may name the mode`() throws {
@@ -49,6 +49,7 @@ import UnumText
       ("\n" + key + key, "line 2 is not a key"),
       ("write " + key, "line 1 is not a single word"),
       (key + "\n" + key, "line 2 repeats a key"),
+      ("accept\n" + key + "\nrequire", "line 3 names a second mode"),
       ("Accept\n" + key, "line 1 is not a key"),
       // Without its padding, the text decodes to 33 bytes instead of 32.
       (key.replacing("=", with: "A"), "line 1 is not a key"),

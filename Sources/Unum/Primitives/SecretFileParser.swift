@@ -1,3 +1,5 @@
+import UnumText
+
 /// Why keys or tokens cannot be used. The error never repeats a secret, because errors end up in logs.
 public struct SecretError: Error, Equatable, Sendable, CustomStringConvertible {
   /// What is wrong. For a mistake in a text, it names the line.
@@ -17,15 +19,10 @@ public struct SecretError: Error, Equatable, Sendable, CustomStringConvertible {
 /// Parses the files in which operators write secrets, a few words per line.
 package enum SecretFileParser {
   /// The words of each line, with its number. Empty lines and lines that begin with `#` are skipped.
-  package static func lines(in text: [UInt8]) -> [(number: Int, words: [ArraySlice<UInt8>])] {
-    // Some editors begin a file with a byte order mark.
-    let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
-    var content = text[...]
-    if content.starts(with: byteOrderMark) { content.removeFirst(byteOrderMark.count) }
-    let lines = content.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-    return zip(1..., lines).compactMap { number, line in
-      let words = line.split { " \t\r".utf8.contains($0) }
-      guard let firstWord = words.first, !firstWord.starts(with: "#".utf8) else { return nil }
+  package static func lines(in text: String) -> [(number: Int, words: [String])] {
+    zip(1..., TextFile.lines(in: text)).compactMap { number, line in
+      let words = line.split(whereSeparator: \.isWhitespace).map(String.init)
+      guard let firstWord = words.first, !firstWord.hasPrefix("#") else { return nil }
       return (number, words)
     }
   }

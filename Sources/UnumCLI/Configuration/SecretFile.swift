@@ -5,6 +5,7 @@ import SystemPackage
 import Unum
 import UnumHTTP
 import UnumSystem
+import UnumText
 
 struct SecretFile: Equatable, Sendable {
   enum Kind: String, Sendable {
@@ -109,7 +110,11 @@ struct SecretFile: Equatable, Sendable {
         given: given, problem: "is too large (\(maximumSize) bytes or more)",
         remedy: "remove unused \(kind.rawValue)")
     }
-    return Content(file: self, text: String(decoding: bytes, as: UTF8.self))
+    guard let text = TextFile.text(from: bytes) else {
+      let format = kind == .tokens || kind == .keys ? "" : ", in PEM format"
+      throw ConfigurationError(given: given, problem: TextFile.problem, remedy: TextFile.remedy + format)
+    }
+    return Content(file: self, text: text)
   }
 }
 

@@ -2,6 +2,7 @@
 
 import UnumClient
 import UnumHTTP
+import UnumText
 
 extension Target {
   /// Loads the token and the CA certificates into the client, and returns the reloaders of their files. The asked node's
@@ -89,19 +90,19 @@ extension ClusterClient {
   }
 
   fileprivate func useAuthorities(in content: SecretFile.Content) throws(ConfigurationError) {
-    do { try replaceAuthorities(with: content.text) } catch { throw content.file.noCertificateError }
+    do { try replaceAuthorities(with: content.text) } catch { throw content.certificateError }
   }
 
   /// Uses the `ca.crt` or the `tls.crt` of a secrets directory.
   fileprivate func useTrustedFileOfDirectory(_ content: SecretFile.Content) throws(ConfigurationError) {
     let isNodeChain = content.file.path.hasSuffix(SecretsDirectory.Entry.certificate.rawValue)
     guard isNodeChain else { return try useAuthorities(in: content) }
-    do { try replaceAuthorities(withNodeChain: content.text) } catch { throw content.file.noCertificateError }
+    do { try replaceAuthorities(withNodeChain: content.text) } catch { throw content.certificateError }
   }
 }
 
-extension SecretFile {
-  fileprivate var noCertificateError: ConfigurationError {
-    ConfigurationError(given: given, problem: "no certificate can be read from it", remedy: "name a file in PEM format")
+extension SecretFile.Content {
+  fileprivate var certificateError: ConfigurationError {
+    ConfigurationError(given: file.given, problem: PEMText(text).problem, remedy: "name a file in PEM format")
   }
 }

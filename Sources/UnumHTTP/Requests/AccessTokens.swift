@@ -43,8 +43,8 @@ public struct AccessTokens: Sendable {
   /// - Parameter text: on each line a scope (`read`, `write` or `admin`), a space, and a token of 22 to 256 characters.
   ///   A name of up to 21 characters may follow, which `/history` shows. Each scope includes those before it. Reading
   ///   needs a token only if the file has one with the scope `read`.
-  /// - Throws: a `SecretError` if a line is something else, or there is no token.
-  public init(text: String) throws(SecretError) { all = try AccessTokens.tokens(in: Array(text.utf8)) }
+  /// - Throws: a `SecretError` if a line is something else, a token stands twice, or there is none.
+  public init(text: String) throws(SecretError) { all = try AccessTokens.tokens(in: text) }
 
   /// The token with the widest scope, for a client that shares the nodes' file.
   package var strongest: String {
@@ -63,34 +63,19 @@ public struct AccessTokens: Sendable {
 
   private static let remedy = "write a scope (read, write or admin), a token and perhaps a name on each line"
 
-  package static func tokens(in text: [UInt8]) throws(SecretError) -> [AccessToken] {
+  package static func tokens(in text: String) throws(SecretError) -> [AccessToken] {
     var tokens: [AccessToken] = []
+    var firstLines: [String: Int] = [:]
     for (number, words) in SecretFileParser.lines(in: text) {
-      let scopeName = String(decoding: words[0], as: UTF8.self)
       let hasName = words.count == 3
       let hasValidWordCount = words.count == 2 || hasName
-      guard let scope = AccessScope(rawValue: scopeName), hasValidWordCount else {
+      guard let scope = AccessScope(rawValue: words[0]), hasValidWordCount else {
         throw SecretError(problem: "line \(number) is not a scope and a token", remedy: remedy)
       }
-      let token = Array(words[1])
-      guard token.allSatisfy(isTokenCharacter) else {
+      let token = try token(words[1], onLine: number)
+      if let firstLine = firstLines.updateValue(number, forKey: words[1]) {
         throw SecretError(
-          problem: "the token in line \(number) has a character that no request may carry",
-          remedy: "use letters, digits and - . _ ~ + / =")
-      }
-      guard (AccessToken.minimumLength...AccessToken.maximumLength).contains(token.count) else {
-        throw SecretError(
-          problem: "the token in line \(number) has \(token.count) characters",
-          remedy:
-            "use \(AccessToken.minimumLength) to \(AccessToken.maximumLength), as from head -c 24 /dev/urandom | base64"
-        )
-      }
-      let isHexadecimal = token.allSatisfy { Character(Unicode.Scalar($0)).isHexDigit }
-      let minimumHexadecimalDigits = 2 * AccessToken.minimumSecretSize
-      if isHexadecimal, token.count < minimumHexadecimalDigits {
-        throw SecretError(
-          problem: "the token in line \(number) has \(token.count) hexadecimal digits, of four bits each",
-          remedy: "use \(minimumHexadecimalDigits) or more, as from openssl rand -hex 16")
+          problem: "line \(number) repeats the token of line \(firstLine)", remedy: "give each line its own token")
       }
       let ownerName = hasName ? try name(words[2], onLine: number) : nil
       tokens.append(AccessToken(scope, token, name: ownerName))
@@ -99,16 +84,38 @@ public struct AccessTokens: Sendable {
     return tokens
   }
 
+  private static func token(_ word: String, onLine line: Int) throws(SecretError) -> [UInt8] {
+    let token = Array(word.utf8)
+    guard token.allSatisfy(isTokenCharacter) else {
+      throw SecretError(
+        problem: "the token in line \(line) has a character that no request may carry",
+        remedy: "use letters, digits and - . _ ~ + / =")
+    }
+    guard (AccessToken.minimumLength...AccessToken.maximumLength).contains(token.count) else {
+      throw SecretError(
+        problem: "the token in line \(line) has \(token.count) characters",
+        remedy:
+          "use \(AccessToken.minimumLength) to \(AccessToken.maximumLength), as from head -c 24 /dev/urandom | base64")
+    }
+    let minimumHexadecimalDigits = 2 * AccessToken.minimumSecretSize
+    if word.allSatisfy(\.isHexDigit), token.count < minimumHexadecimalDigits {
+      throw SecretError(
+        problem: "the token in line \(line) has \(token.count) hexadecimal digits, of four bits each",
+        remedy: "use \(minimumHexadecimalDigits) or more, as from openssl rand -hex 16")
+    }
+    return token
+  }
+
   /// Parses a token's name. Names appear in the history, so a name must be shorter than any token. Otherwise a second
   /// token, put on the line by mistake, would be published as a name.
-  private static func name(_ word: ArraySlice<UInt8>, onLine line: Int) throws(SecretError) -> String {
-    let hasValidCharacters = word.allSatisfy { isTokenCharacter($0) || $0 == UInt8(ascii: "@") }
+  private static func name(_ word: String, onLine line: Int) throws(SecretError) -> String {
+    let hasValidCharacters = word.utf8.allSatisfy { isTokenCharacter($0) || $0 == UInt8(ascii: "@") }
     guard hasValidCharacters, word.count < AccessToken.minimumLength else {
       throw SecretError(
         problem: "the word after the token in line \(line) is not a name",
         remedy: "use up to \(AccessToken.minimumLength - 1) letters, digits and - . _ @")
     }
-    return String(decoding: word, as: UTF8.self)
+    return word
   }
 
   /// Whether a token in a request may have this character (RFC 6750, section 2.1).

@@ -42,8 +42,10 @@ public struct ServerCertificate: Sendable {
   ///   - chain: in PEM format: the server's certificate, and then those of intermediate authorities.
   ///   - key: in PEM format, without a passphrase.
   public init(chain: String, key: String) throws(LoadError) {
-    guard let chain = try? NIOSSLCertificate.fromPEMBytes(Array(chain.utf8)), let leaf = chain.first else {
-      throw LoadError(isOfKey: false, problem: "no certificate can be read from it", remedy: "give one in PEM format")
+    let pem = PEMText(chain)
+    let chain = (try? NIOSSLCertificate.fromPEMBytes(pem.bytes)) ?? []
+    guard let leaf = chain.first, chain.count >= pem.certificateCount else {
+      throw LoadError(isOfKey: false, problem: pem.problem, remedy: "give a file in PEM format")
     }
     validFrom = leaf.notValidBefore
     validUntil = leaf.notValidAfter
@@ -69,7 +71,7 @@ public struct ServerCertificate: Sendable {
 
   private static func privateKey(_ text: String) throws(LoadError) -> NIOSSLPrivateKey {
     // Without a callback, the library may ask the terminal for a passphrase.
-    let key = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem) { (setPassphrase: ([UInt8]) -> Void) in
+    let key = try? NIOSSLPrivateKey(bytes: PEMText(text).bytes, format: .pem) { (setPassphrase: ([UInt8]) -> Void) in
       setPassphrase([])
     }
     guard let key else {

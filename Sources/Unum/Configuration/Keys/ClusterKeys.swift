@@ -12,7 +12,7 @@ public struct ClusterKeys: Sendable {
   ///     operator can turn encryption on step by step while the cluster runs.
   /// - Throws: a ``SecretError`` if a line is not a key, or there is no key.
   public init(text: String, mode: EncryptionMode = .require) throws(SecretError) {
-    ring = try ClusterKeys.ring(in: Array(text.utf8), mode: mode)
+    ring = try ClusterKeys.ring(in: text, mode: mode)
   }
 
   /// Generates a key with the system's random generator: 32 bytes, in base64.
@@ -20,18 +20,21 @@ public struct ClusterKeys: Sendable {
 
   private static let remedy = "write one key per line, as unum keygen prints it"
 
-  package static func ring(in text: [UInt8], mode: EncryptionMode) throws(SecretError) -> KeyRing<ClusterKey> {
+  package static func ring(in text: String, mode: EncryptionMode) throws(SecretError) -> KeyRing<ClusterKey> {
     var keys: [ClusterKey] = []
-    var mode = mode
+    var namedMode: EncryptionMode?
     for (number, words) in SecretFileParser.lines(in: text) {
       guard words.count == 1 else {
         throw SecretError(problem: "line \(number) is not a single word", remedy: remedy)
       }
-      if let named = EncryptionMode(rawValue: String(decoding: words[0], as: UTF8.self)) {
-        mode = named
+      if let named = EncryptionMode(rawValue: words[0]) {
+        guard named == namedMode ?? named else {
+          throw SecretError(problem: "line \(number) names a second mode", remedy: "keep only one of the two")
+        }
+        namedMode = named
         continue
       }
-      guard let bytes = Base64.bytes(words[0]), let key = ClusterKey(bytes) else {
+      guard let bytes = Base64.bytes(words[0].utf8), let key = ClusterKey(bytes) else {
         throw SecretError(
           problem: "line \(number) is not a key of \(ClusterKey.size) bytes in base64", remedy: remedy)
       }
@@ -40,7 +43,9 @@ public struct ClusterKeys: Sendable {
       }
       keys.append(key)
     }
-    guard let ring = KeyRing(keys, mode: mode) else { throw SecretError(problem: "has no key", remedy: remedy) }
+    guard let ring = KeyRing(keys, mode: namedMode ?? mode) else {
+      throw SecretError(problem: "has no key", remedy: remedy)
+    }
     return ring
   }
 }
