@@ -6,6 +6,7 @@ import SystemPackage
 import Unum
 import UnumHTTP
 import UnumSystem
+import UnumText
 
 struct LocalNode: Sendable {
   static let directory = "/etc/default"
@@ -19,6 +20,8 @@ struct LocalNode: Sendable {
   private var options = OptionSources()
   /// Why the file could not be read.
   private(set) var problem: FileProblem?
+  /// Why the file's content was refused. The node may run all the same, with settings that we do not know.
+  private(set) var contentError: ConfigurationError?
 
   /// Reads the units' files: that of `unum.service`, and then those of the instances `unum@NAME`.
   static func readUnitFiles() -> [LocalNode] {
@@ -29,7 +32,14 @@ struct LocalNode: Sendable {
   private static func text(at path: String) throws -> String {
     let descriptor = try FileDescriptor.reading(path)
     let bytes = try descriptor.closeAfter { try descriptor.content(limit: maximumFileSize) }
-    return String(decoding: bytes, as: UTF8.self)
+    guard bytes.count < maximumFileSize else {
+      throw ConfigurationError(
+        given: path, problem: "is too large (\(maximumFileSize) bytes or more)", remedy: "shorten it")
+    }
+    guard let text = TextFile.text(from: bytes) else {
+      throw ConfigurationError(given: path, problem: TextFile.problem, remedy: TextFile.remedy)
+    }
+    return text
   }
 
   /// Nil if the variables say nothing that a client needs.
@@ -51,7 +61,9 @@ struct LocalNode: Sendable {
     self.path = path
     if isInstance { options.environment[Setting.clusterName.variable] = String(instance) }
     do {
-      options.environment.merge(Self.variables(in: try read(path))) { _, later in later }
+      options.environment.merge(EnvironmentFile.variables(in: try read(path))) { _, later in later }
+    } catch let error as ConfigurationError {
+      contentError = error
     } catch {
       problem = FilePath(path).explanation(of: error)
     }
@@ -81,6 +93,7 @@ struct LocalNode: Sendable {
 
   func address() throws -> Address {
     guard let path else { return try options.localHTTPAddress() }
+    if let contentError { throw contentError }
     if let problem {
       throw ConfigurationError(given: path, problem: problem.cause, remedy: "give the node's address instead")
     }
@@ -112,19 +125,6 @@ struct LocalNode: Sendable {
   var secretsPath: String? { options.given(.secretsDirectory)?.trimmedText }
 
   private var secrets: SecretsDirectory? { try? options.given(.secretsDirectory).map(SecretsDirectory.init) }
-
-  /// The assignments of systemd's `EnvironmentFile`, in order.
-  private static func variables(in text: String) -> [(String, String)] {
-    text.split(whereSeparator: \.isNewline).compactMap { line in
-      let isComment = ["#", ";"].contains { OptionValue.trimmed(line).hasPrefix($0) }
-      guard !isComment, let equalsSign = line.firstIndex(of: "=") else { return nil }
-      let name = OptionValue.trimmed(line[..<equalsSign])
-      var value = OptionValue.trimmed(line[equalsSign...].dropFirst())
-      let isQuoted = ["\"", "'"].contains { value.hasPrefix($0) && value.hasSuffix($0) }
-      if isQuoted { value = String(value.dropFirst().dropLast()) }
-      return (name, value)
-    }
-  }
 }
 
 extension OptionSources {

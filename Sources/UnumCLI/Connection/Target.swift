@@ -76,16 +76,21 @@ struct Target: Sendable {
     return .node(node)
   }
 
-  private static func addresses(in list: String) -> [String] { list.split(separator: ",").map(String.init) }
+  private static func addresses(in list: String) -> [String] { OptionValue.items(list) }
 
   /// Throws a `ConfigurationError` if the node's file is unreadable, or its port is unknown.
   func addresses() throws -> [String] {
     switch origin {
-    case .arguments(let words), .variable(let words): words.flatMap(Self.addresses(in:))
-    case .node(let node): ["\(try node.address())"]
-    case .defaultPort: ["127.0.0.1"]
+    case .arguments(let words), .variable(let words): return words.flatMap(Self.addresses(in:))
+    case .node(let node): return ["\(try node.address())"]
+    case .defaultPort:
+      if let error = mainUnit?.contentError { throw error }
+      return ["127.0.0.1"]
     }
   }
+
+  /// The node of `unum.service`, whose file could name any cluster.
+  private var mainUnit: LocalNode? { unitFiles.first { $0.unit == "unum" } }
 
   /// The local node, if the addresses come from it.
   var askedNode: LocalNode? {
@@ -130,7 +135,7 @@ struct Target: Sendable {
   /// Why the default port may be the wrong one. An unreadable file of `unum.service` could describe any cluster.
   var warning: String? {
     guard case .defaultPort = origin else { return nil }
-    guard let problem = unitFiles.first(where: { $0.unit == "unum" })?.problem else { return nil }
+    guard let problem = mainUnit?.problem else { return nil }
     return "warning: \(problem.cause), so the default port is asked, without that node's token"
   }
 

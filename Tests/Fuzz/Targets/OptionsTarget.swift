@@ -13,9 +13,10 @@ enum OptionsTarget {
   /// Each line is a setting; a line without `=` is the host name. The result must be a configuration with which a node
   /// can run, or an error of one line.
   static func run(_ bytes: [UInt8]) throws(BrokenRule) {
-    try checkTokens(bytes)
-    try checkKeys(bytes)
     let text = String(decoding: bytes, as: UTF8.self)
+    try checkTokens(text)
+    try checkKeys(text)
+    try checkEnvironmentFile(text)
     var flags: [String: String] = [:]
     var environment: [String: String] = [:]
     for line in text.split(separator: "\n") {
@@ -46,9 +47,9 @@ enum OptionsTarget {
     }
   }
 
-  /// Reads the bytes as a token file. Each token that is accepted must be valid in an HTTP header.
-  private static func checkTokens(_ bytes: [UInt8]) throws(BrokenRule) {
-    guard let tokens = try? AccessTokens.tokens(in: bytes) else { return }
+  /// Reads the text as a token file. Each token that is accepted must be valid in an HTTP header.
+  private static func checkTokens(_ text: String) throws(BrokenRule) {
+    guard let tokens = try? AccessTokens.tokens(in: text) else { return }
     try expect(!tokens.isEmpty, "a file without tokens passed")
     let visibleASCII = UInt8(ascii: "!")...UInt8(ascii: "~")
     for token in tokens {
@@ -57,14 +58,17 @@ enum OptionsTarget {
     }
   }
 
-  /// Reads the bytes as a key file. Each key of the ring must be in the file, and in the ring only once.
-  private static func checkKeys(_ bytes: [UInt8]) throws(BrokenRule) {
-    guard let ring = try? ClusterKeys.ring(in: bytes, mode: .require) else { return }
-    let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
-    var text = bytes
-    if text.starts(with: byteOrderMark) { text.removeFirst(byteOrderMark.count) }
-    let words = text.split { " \t\r\n".utf8.contains($0) }
-    let decodedWords = words.compactMap { Base64.bytes($0) }
+  /// Reads the text as a unit's file. No value can be longer than the file.
+  private static func checkEnvironmentFile(_ text: String) throws(BrokenRule) {
+    let values = EnvironmentFile.variables(in: text).values
+    try expect(values.joined().utf8.count <= text.utf8.count, "variables that are not in the file")
+  }
+
+  /// Reads the text as a key file. Each key of the ring must be in the file, and in the ring only once.
+  private static func checkKeys(_ text: String) throws(BrokenRule) {
+    guard let ring = try? ClusterKeys.ring(in: text, mode: .require) else { return }
+    let words = text.unicodeScalars.split { !$0.isASCII || $0 <= " " }
+    let decodedWords = words.compactMap { Base64.bytes(String($0).utf8) }
     let idsInFile = decodedWords.compactMap { ClusterKey($0)?.id }
     let idsInRing = Set(ring.keys.map(\.id))
     try expect(idsInRing.isSubset(of: idsInFile), "a key that is not in the file")
