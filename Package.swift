@@ -83,7 +83,7 @@ let package = Package(
       name: "UnumSimulation", dependencies: ["UnumCore"], exclude: ["README.md"], swiftSettings: strict + optimised),
     // Helpers that the libraries and the program share. They are no products, and know nothing of nodes.
     .target(name: "UnumText", swiftSettings: strict),
-    .target(name: "UnumSystem", dependencies: [locks, system], swiftSettings: strict),
+    .target(name: "UnumSystem", dependencies: ["UnumText", locks, system], swiftSettings: strict),
     .target(
       name: "Unum",
       dependencies: [
@@ -162,7 +162,7 @@ let package = Package(
       name: "UnumClientTests",
       dependencies: [
         "SocketFixtures", "TestHelpers", "Unum", "UnumClient", "UnumCore", "UnumHTTP", httpClient, lifecycle, locks,
-        logging, nio, nioPosix, nioSSL,
+        logging, nio, nioEmbedded, nioPosix, nioSSL,
       ],
       swiftSettings: strict),
     .testTarget(

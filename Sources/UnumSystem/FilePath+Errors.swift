@@ -75,6 +75,9 @@ extension FilePath {
     if part.hasDirectoryEntry {
       return FileProblem(cause: "\(part) is a link that leads nowhere")
     }
+    if error == .noSuchFileOrDirectory, let mistake = part.mistypedPart {
+      return FileProblem(cause: mistake.cause, remedy: "correct the path")
+    }
     return switch error {
     case .permissionDenied, .notPermitted: parent.permissionProblem(tryingTo: "write in")
     case .readOnlyFileSystem: parent.readOnlyProblem

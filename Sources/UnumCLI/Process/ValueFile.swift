@@ -63,6 +63,7 @@ final class ValueFile: Sendable {
       throw ConfigurationError(
         given: "--file \(text)", problem: "is not a regular file", remedy: "name one that may be replaced")
     }
+    try path.refuseIfMistyped(given: "--file \(text)")
     temporary = path.removingLastComponent().appending(".\(name).\(CurrentProcess.identifier)")
     syncer = FileSyncer(path)
   }

@@ -26,6 +26,7 @@ struct KeygenCommand: ParsableCommand {
   func run() throws {
     if let directory {
       let secrets = try SecretsDirectory(OptionValue(directory, of: "keygen"))
+      try FilePath(directory).refuseIfMistyped(given: secrets.given)
       try Self.fill(secrets)
       try Terminal.printResult(Self.summary(of: secrets))
     } else {
