@@ -29,6 +29,15 @@ private func describe(_ flags: [String: String] = [:], environment: [String: Str
 }
 
 @Suite(.ownThreads) struct ResolveTests {
+  @Test(arguments: [
+    ("advertise", "10.0.0.1"), ("join", "a"), ("bind", ":1"), ("http", ":1"), ("size", "3"), ("initial", "-1"),
+    ("alone", "yes"), ("trust", "any"), ("allowed-host", "a"), ("watchers", "5"), ("drain", "1s"),
+    ("expect-watch", "a"), ("log-level", "debug"), ("log-format", "json"),
+  ])
+  func `spaces around a value are ignored`(name: String, value: String) throws {
+    #expect(try describe(environment: [variable(of: name): " \(value)\t\r\n"]) == describe([name: value]))
+  }
+
   @Test func `nothing given means the defaults`() throws {
     let defaults = try configuration()
     let agent = try AgentConfiguration(defaults.node)

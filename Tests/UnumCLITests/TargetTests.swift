@@ -48,6 +48,7 @@ struct TargetTests {
     (Situation(options: "a,b c", variables: "UNUM_ADDR=d", files: ["unum": shop]), "a b c"),
     (Situation(variables: "UNUM_ADDR=a,b CLUSTER_NAME=shop HTTP_ADDR=:1"), "a b"),
     (Situation(options: "--cluster rollout", variables: "UNUM_ADDR=a", files: twoClusters), "a in rollout"),
+    (Situation(variables: "UNUM_ADDR=\ta,\tb\n,\t"), "a b"),
     (Situation(variables: "UNUM_ADDR= HTTP_ADDR=:1"), "127.0.0.1:1"),
     // The file of a named cluster wins over the variables. The unit unum-watch@rollout has such a mix.
     (Situation(options: "--cluster shop", files: twoClusters), "127.0.0.1:8080 in shop"),

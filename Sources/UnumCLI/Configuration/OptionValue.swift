@@ -108,7 +108,7 @@ struct OptionValue {
   /// with unset variables must not become a shorter list, or turn consensus off.
   var names: [String] {
     if isWordNone { return [] }
-    return text.split(separator: ",", omittingEmptySubsequences: false).map(OptionValue.trimmed)
+    return text.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed)
   }
 
   /// Parses a list of networks, which the library validates. It is empty for the word `none`.
@@ -122,25 +122,19 @@ struct OptionValue {
   /// Parses the names of watches. Refuses an empty name, or an unset shell variable could silently disable an alarm.
   func watchNames() throws(ConfigurationError) -> [String] {
     guard !names.contains("") else { throw error("a name is empty", remedy: "give the name of a watch") }
-    guard UntrustedText.isVisible(text) else {
+    guard names.allSatisfy(UntrustedText.isVisible) else {
       throw error("has control characters", remedy: "give the name of a watch")
     }
     return names
   }
 
   /// The non-empty items of a comma-separated list, trimmed.
-  static func items(_ list: String) -> [String] { list.split(separator: ",").map(trimmed).filter { !$0.isEmpty } }
-
-  static func trimmed(_ text: Substring) -> String {
-    let isBlank = { (character: Character) in character == " " || character == "\t" }
-    guard let last = text.lastIndex(where: { !isBlank($0) }) else { return "" }
-    return String(text[...last].drop(while: isBlank))
-  }
+  static func items(_ list: String) -> [String] { list.split(separator: ",").map(\.trimmed).filter { !$0.isEmpty } }
 
   // MARK: Single values
 
   /// The text without the spaces around it.
-  var trimmedText: String { OptionValue.trimmed(text[...]) }
+  var trimmedText: String { text.trimmed }
 
   /// Whether the whole text is the word `none`, in upper or lower case.
   var isWordNone: Bool { trimmedText.lowercased() == "none" }
@@ -156,23 +150,23 @@ struct OptionValue {
   func choice<Choice: CaseIterable & RawRepresentable<String>>(of type: Choice.Type) throws(ConfigurationError)
     -> Choice
   {
-    guard let choice = Choice(rawValue: text.lowercased()) else {
+    guard let choice = Choice(rawValue: trimmedText.lowercased()) else {
       throw error("invalid value", remedy: "give one of \(type.allCases.map(\.rawValue).joined(separator: ", "))")
     }
     return choice
   }
 
   func isYes() throws(ConfigurationError) -> Bool {
-    guard let isOn = Bool(switchText: text) else { throw error("invalid value", remedy: "give yes or no") }
+    guard let isOn = Bool(switchText: trimmedText) else { throw error("invalid value", remedy: "give yes or no") }
     return isOn
   }
 
   /// Parses a value such as `42`, which gets generation 0. With voters, also accepts a full stamp such as `7.42`, with
   /// or without a timer.
   func initial(hasVoters: Bool) throws(ConfigurationError) -> Stamp {
-    if let value = Int64(valueText: text) { return Stamp(generation: 0, value: value) }
+    if let value = Int64(valueText: trimmedText) { return Stamp(generation: 0, value: value) }
     let integerRemedy = "give a whole number from \(Int64.min) to \(Int64.max)"
-    guard let stamp = Stamp(text: text) else {
+    guard let stamp = Stamp(text: trimmedText) else {
       let remedy = hasVoters ? "\(integerRemedy), or <generation>.<value>" : integerRemedy
       throw error("not an integer", remedy: remedy)
     }
@@ -185,7 +179,7 @@ struct OptionValue {
   }
 
   func count(in range: ClosedRange<Int> = 1...Int.max) throws(ConfigurationError) -> Int {
-    guard let count = Int(countText: text, in: range) else {
+    guard let count = Int(countText: trimmedText, in: range) else {
       let end = range.upperBound == .max ? "up" : "to \(range.upperBound)"
       throw error("invalid number", remedy: "give a whole number from \(range.lowerBound) \(end)")
     }
@@ -193,7 +187,7 @@ struct OptionValue {
   }
 
   func time(in range: ClosedRange<Duration> = OptionValue.upToADay) throws(ConfigurationError) -> Duration {
-    guard let time = Duration(text: text, in: range) else {
+    guard let time = Duration(text: trimmedText, in: range) else {
       throw error("not \(range.formatted)", remedy: "give one such as 1500ms, 30s or 1.5m")
     }
     return time

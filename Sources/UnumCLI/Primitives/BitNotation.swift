@@ -1,5 +1,6 @@
 import ArgumentParser
 import Unum
+import UnumText
 
 /// Ways to print a value as its 64 bits, in two's complement. `unum set` accepts `hex` and `binary` too.
 enum BitNotation: EnumerableFlag {
@@ -15,7 +16,7 @@ enum BitNotation: EnumerableFlag {
 
   /// Parses the value of `--bit`.
   static func number(ofBit text: String) throws(ConfigurationError) -> Int {
-    guard let number = Int(countText: text), number < Int64.bitWidth else {
+    guard let number = Int(countText: text.trimmed), number < Int64.bitWidth else {
       throw ConfigurationError(given: "--bit \(text)", problem: "not a bit", remedy: "give a number from 0 to 63")
     }
     return number

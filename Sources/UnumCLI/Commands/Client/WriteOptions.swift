@@ -34,7 +34,7 @@ struct WriteOptions: ParsableArguments {
   /// Parses the first word into a change, and sends that change. The other words are addresses.
   func run(_ words: [String], isForced: Bool = false, change parse: (String) throws -> Write.Change) async throws {
     let words = words.filter { $0 != "--" }
-    let change = try parse(words.first ?? "")
+    let change = try parse(words.first?.trimmed ?? "")
     try options.refuseJSON(withETag: etag)
     let write = try Write(
       change, ifCurrent: parsedCondition(), waitFor: parsedGoal(), timeout: parsedTimeout(), isForced: isForced)
@@ -74,7 +74,7 @@ struct WriteOptions: ParsableArguments {
 
   private func parsedCondition() throws(ConfigurationError) -> Stamp? {
     guard let condition else { return nil }
-    guard let stamp = Stamp(text: condition) else {
+    guard let stamp = Stamp(text: condition.trimmed) else {
       throw OptionValue(condition, of: "--if")
         .error("not a stamp", remedy: "give <generation>.<value>, as unum get --etag prints it")
     }
@@ -83,7 +83,7 @@ struct WriteOptions: ParsableArguments {
 
   private func parsedGoal() throws(ConfigurationError) -> CopyGoal? {
     guard let wait else { return nil }
-    guard let goal = CopyGoal(text: wait) else {
+    guard let goal = CopyGoal(text: wait.trimmed) else {
       throw ConfigurationError(
         given: "--wait \(wait)", problem: "invalid number of nodes", remedy: "give majority, all or a number such as 3")
     }
