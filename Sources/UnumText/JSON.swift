@@ -7,6 +7,7 @@
 /// Encodes and decodes all of Unum's JSON (RFC 8259).
 package enum JSON {
   /// Encodes a value as one line, with sorted keys in snake_case, so that the same value always gives the same bytes.
+  /// Invisible characters are escaped even where JSON allows them, because they could control a terminal.
   /// - Parameter keepsNames: whether to leave the keys as they are, for other people's protocols.
   package static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
     let encoder = JSONEncoder()
@@ -14,7 +15,11 @@ package enum JSON {
     if !keepsNames { encoder.keyEncodingStrategy = .convertToSnakeCase }
     // Encoding fails only for infinity and NaN, which we never have.
     guard let data = try? encoder.encode(value) else { return "null" }
-    return String(decoding: data, as: UTF8.self)
+    return UntrustedText.escapingInvisible(in: String(decoding: data, as: UTF8.self), with: escape)
+  }
+
+  private static func escape(_ scalar: Unicode.Scalar) -> String {
+    scalar.utf16.map { unit in "\\u" + ("000" + String(unit, radix: 16)).suffix(4) }.joined()
   }
 
   /// Decodes a value, with keys in snake_case unless `keepsNames` is set; nil if the text is not JSON of this shape.

@@ -26,16 +26,22 @@ package enum UntrustedText {
     let shortened = prefix(text, bytes: limit)
     var result = ""
     for scalar in shortened.unicodeScalars {
-      if scalar == "\\" {
-        result += "\\\\"
-      } else if isVisible(scalar) {
-        result.unicodeScalars.append(scalar)
-      } else {
-        result += "\\u{\(String(scalar.value, radix: 16, uppercase: true))}"
-      }
+      if scalar == "\\" { result += "\\" }
+      result.unicodeScalars.append(scalar)
     }
     if shortened.utf8.count < text.utf8.count { result += "…" }
-    return result
+    return line(result)
+  }
+
+  /// Makes a whole line safe in a terminal. It leaves backslashes alone, so the names in it are not escaped twice.
+  package static func line(_ text: String) -> String {
+    escapingInvisible(in: text) { "\\u{\(String($0.value, radix: 16, uppercase: true))}" }
+  }
+
+  /// Replaces each scalar that is not visible.
+  static func escapingInvisible(in text: String, with escape: (Unicode.Scalar) -> String) -> String {
+    if isVisible(text) { return text }
+    return text.unicodeScalars.map { isVisible($0) ? String($0) : escape($0) }.joined()
   }
 
   /// Escapes a text that may be as long as a host name: a seed, a member's name, a resolver's error.
@@ -73,7 +79,11 @@ package enum UntrustedText {
   }
 
   /// Whether all of a text is visible: nothing in it ends a line or controls a terminal.
-  package static func isVisible(_ text: String) -> Bool { text.unicodeScalars.allSatisfy { isVisible($0) } }
+  package static func isVisible(_ text: String) -> Bool {
+    // Bytes are quicker to test than scalars, and a member list has megabytes of them.
+    let isPrintableASCII = text.utf8.allSatisfy { $0 >= UInt8(ascii: " ") && $0 <= UInt8(ascii: "~") }
+    return isPrintableASCII || text.unicodeScalars.allSatisfy { isVisible($0) }
+  }
 
   /// Cuts the words that look like a token or a key to their first four characters. People put secrets in the wrong
   /// place, and an error that quotes one would carry it into a log.

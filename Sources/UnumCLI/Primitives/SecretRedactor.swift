@@ -7,6 +7,7 @@
 
 import NIOConcurrencyHelpers
 import SystemPackage
+import Unum
 import UnumText
 
 enum SecretRedactor {
@@ -29,21 +30,21 @@ enum SecretRedactor {
 
   private static let knownPaths = NIOLockedValueBox(Set<String>())
 
-  /// The host name, which is the node's default name, with the line feed that /proc adds.
-  private static let hostName = String(decoding: CurrentProcess.bytes(in: "/proc/sys/kernel/hostname"), as: UTF8.self)
+  /// The host name, which is the node's default name.
+  private static let hostName: String = Machine.hostName
 
   /// The options and variables whose value is a name that messages must show whole.
   private static let optionsWithNames = [
     "--name", "NODE_NAME", "--cluster", "CLUSTER_NAME", "--voters", "VOTERS", "--data", "DATA_DIR", "--",
-    "--exec",
+    "--exec", "--expect-watch", "EXPECT_WATCH",
   ]
 
-  /// Whether an argument or a variable names a node, a cluster, a command, or a file that exists.
+  /// Whether an argument or a variable names a node, a cluster, a watch, a command, or a file that exists.
   static func isName(_ text: String) -> Bool {
     if optionsWithNames.contains(where: { text.hasPrefix($0 + "=") }) { return true }
     let nameAndValue = text.split(separator: "=", maxSplits: 1)
     let value = String(nameAndValue.last ?? text[...])
-    if value + "\n" == hostName { return true }
+    if value == hostName { return true }
     return FilePath(value).exists
   }
 

@@ -69,7 +69,8 @@ struct StandardErrorLogHandler: LogHandler {
     // A message of several lines becomes several complete lines in text, and one object in JSON.
     switch format {
     case .json:
-      writer.write(Self.jsonLine(time: time, level: level, message: message, fields), reporting: loss)
+      let line = Self.jsonLine(time: time, level: level, message: message, fields)
+      writer.write(writer.journalPrefix(level) + line, reporting: loss)
     case .text:
       for line in message.split(separator: "\n", omittingEmptySubsequences: false) {
         // The journal adds its own timestamp.
@@ -82,12 +83,7 @@ struct StandardErrorLogHandler: LogHandler {
   private static func textLine(level: Logger.Level, message: String, _ fields: [Field]) -> String {
     let suffix = fields.map { " \(UntrustedText.host($0.key))=\(UntrustedText.name($0.value))" }.joined()
     // Escape the message, so that no content can end the line or control a terminal.
-    return "\(level.rawValue) \(Self.sanitized(message))\(suffix)\n"
-  }
-
-  private static func sanitized(_ message: String) -> String {
-    if UntrustedText.isVisible(message) { return message }
-    return UntrustedText.visible(message, limit: .max)
+    return "\(level.rawValue) \(UntrustedText.line(message))\(suffix)\n"
   }
 
   private static func jsonLine(
@@ -95,26 +91,8 @@ struct StandardErrorLogHandler: LogHandler {
   ) -> String {
     // The fields are encoded one by one, so that the time comes first for human readers.
     let allFields: [Field] = [("time", time), ("level", level.rawValue), ("message", message)] + fields
-    let encodedFields = allFields.map { "\(json($0.key)):\(json($0.value))" }
+    let encodedFields = allFields.map { "\(JSON.text($0.key)):\(JSON.text($0.value))" }
     return "{" + encodedFields.joined(separator: ",") + "}\n"
-  }
-
-  /// Encodes the text as a JSON string. Also escapes the control characters and line separators that JSON allows,
-  /// because they would control a terminal or end a line for some readers.
-  private static func json(_ text: String) -> String {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .withoutEscapingSlashes
-    guard let encoded = try? encoder.encode(text) else { return "" }
-    return String(decoding: encoded, as: UTF8.self).unicodeScalars.map(escapedIfUnsafe).joined()
-  }
-
-  private static func escapedIfUnsafe(_ scalar: Unicode.Scalar) -> String {
-    let isControl = ("\u{7F}"..."\u{9F}").contains(scalar)
-    let isLineSeparator = scalar == "\u{2028}" || scalar == "\u{2029}"
-    guard isControl || isLineSeparator else { return String(scalar) }
-    let digits = String(scalar.value, radix: 16)
-    let padding = String(repeating: "0", count: 4 - digits.count)
-    return "\\u" + padding + digits
   }
 }
 

@@ -44,7 +44,7 @@ enum Terminal {
       makeLogger(LogSettings(level: level, format: .json)).log(level: level, "\(text)", metadata: ["event": "failed"])
     case .text:
       let log = LogWriter.standardError
-      let safeText = UntrustedText.visible(SecretRedactor.redacted(text), limit: .max)
+      let safeText = UntrustedText.line(SecretRedactor.redacted(text))
       log.write(log.journalPrefix(level) + "unum: " + safeText + "\n")
     }
     flushLog()

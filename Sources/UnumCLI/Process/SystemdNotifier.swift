@@ -87,7 +87,7 @@ extension SystemdNotifier {
       summary += "; \(state): \(missing.description(list: UntrustedText.abbreviatedList))"
     }
     let sentences = [summary] + status.problems.map(\.description) + status.alarms.map(\.headline) + status.notes
-    let text = StatusText.printable(sentences.joined(separator: ". "))
+    let text = UntrustedText.line(sentences.joined(separator: ". "))
     return "STATUS=" + UntrustedText.prefix(text, bytes: maximumStatusSize)
   }
 

@@ -23,7 +23,7 @@ package enum StatusText {
 
   /// Puts each sentence on a line of its own, with a full stop. Skips nil entries.
   static func lines(_ sentences: [String?]) -> String {
-    sentences.compactMap(\.self).map { printable($0) + ".\n" }.joined()
+    sentences.compactMap(\.self).map { UntrustedText.line($0) + ".\n" }.joined()
   }
 
   static func alarms(_ status: ClusterStatus) -> [String] {
@@ -36,11 +36,6 @@ package enum StatusText {
 
   /// The status as a JSON object. Its `summary` says who holds the value, as in "on 4 of 7 nodes".
   package static func object(_ status: ClusterStatus) -> some Encodable { JSON.Status(status: status) }
-
-  /// A line that is safe in a terminal. A harmless line stays as it is, so that the names in it are not escaped twice.
-  package static func printable(_ line: String) -> String {
-    UntrustedText.isVisible(line) ? line : UntrustedText.visible(line, limit: .max)
-  }
 
   /// An alarm, who has it, and its remedy. Only the reporting node's own alarm has a detail, which names that node.
   private static func sentences(of alarm: Alarm, in status: ClusterStatus) -> [String] {

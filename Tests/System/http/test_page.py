@@ -229,6 +229,33 @@ def test_the_history_has_the_time_of_a_write_and_not_of_its_arrival(start, brows
     until(lambda: page.evaluate_all("#entries td", "it.textContent")[:2] == [local_time, "1"])
 
 
+def test_the_page_escapes_each_name_once(start, browse):
+    node = start("--cluster", "c\\d", name="a\\b").await_writable()
+    node.ask(f"POST /notify/1/{node.stamp().generation + 1}?notifier=%C2%9B%E2%80%AEjob")
+    page = browse(node.url)
+
+    page.open_history()
+
+    until(lambda: r"brought by \u{9B}\u{202E}job via 127.0.0.1" in page.history.text)
+    until(lambda: page.title.endswith(r"c\\d: 1 · Unum"))
+    assert page.member_column("Name") == [r"a\\b"]
+
+
+def test_spaces_around_what_is_typed_are_ignored(start, browse):
+    node = start(tokens=f"read {TOKEN[::-1]}\nwrite {TOKEN}\n").await_writable(BEARER)
+    page = browse(node.url)
+    until(page.token_input.is_displayed)
+    page.enter_token(f" {TOKEN} ")
+    page.await_writable()
+
+    page["for"].send_keys(" 1h ")
+    page["then"].send_keys(" -2 ")
+    page.write(" 1 ")
+
+    page.await_value(1)
+    assert node.stamp(BEARER).timer == Timer(milliseconds=3_600_000, then=-2)
+
+
 def test_with_voters_the_page_shows_a_generation_even_if_it_could_be_a_time(start, browse, tmp_path):
     generation = generation_at(time.time())
     node = start("--voters", "a", "--initial", f"{generation - 1}.0", name="a", disk=True).await_writable()

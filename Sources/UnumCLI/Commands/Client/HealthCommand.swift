@@ -120,9 +120,9 @@ struct HealthCommand: AsyncParsableCommand {
     if json {
       Terminal.printLine(JSON.text(merging: report, failure))
     } else {
-      Terminal.printLine(UntrustedText.visible(SecretRedactor.redacted(report.detail), limit: .max))
+      Terminal.printLine(UntrustedText.line(SecretRedactor.redacted(report.detail)))
       for alarm in report.alarms ?? [] {
-        Terminal.printLine(StatusText.printable("\(alarm.headline). \(alarm.remedy)."))
+        Terminal.printLine(UntrustedText.line("\(alarm.headline). \(alarm.remedy)."))
       }
     }
     if failure != nil { throw ExitCode.failure }

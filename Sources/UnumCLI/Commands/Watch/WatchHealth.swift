@@ -64,7 +64,7 @@ struct WatchHealth: Sendable {
     let allProblems = [watch.problem, watch.lag, command?.problem, file?.problem].compactMap(\.self)
     var status = allProblems.joined(separator: ". ")
     if isStartOverdue, status.isEmpty { status = "still waiting for the value, or for the end of the first run" }
-    let text = UntrustedText.visible(SecretRedactor.redacted(status), limit: .max)
+    let text = UntrustedText.line(SecretRedactor.redacted(status))
     let message = "STATUS=" + UntrustedText.prefix(text, bytes: SystemdNotifier.maximumStatusSize)
     if isStartOverdue { return "READY=1\n" + message }
     return message

@@ -13,6 +13,12 @@ function milliseconds(time) {
   return `${rounded} ms`;
 }
 
+/** Escapes a name as the node does, so that no invisible mark in it can reverse the text around it. */
+function visible(name) {
+  const escape = mark => `\\u{${mark.codePointAt(0).toString(16).toUpperCase()}}`;
+  return name.replaceAll("\\", "\\\\").replace(/[\p{C}\p{Zl}\p{Zp}\p{DI}]/gu, escape);
+}
+
 /** A node sends a heartbeat at least every 4 s. After two missed ones it is hung or unreachable. */
 const maximumSilence = 9000;
 
@@ -75,9 +81,10 @@ function showCluster(name) {
     for (const id of ["alarms", "ring", "copies", "rows", "tape", "entries"]) byId(id).replaceChildren();
     showNoValue();
     byId("write").reset();
-    showReceipt(`This address now leads to the cluster ${name}, and no longer to ${cluster}.`, "bad");
+    showReceipt(`This address now leads to the cluster ${visible(name)}, and no longer to ${visible(cluster)}.`, "bad");
   }
-  byId("cluster").textContent = cluster = name;
+  cluster = name;
+  byId("cluster").textContent = visible(name);
 }
 
 function stampText({ generation, text, timer }) {
@@ -180,7 +187,8 @@ function writePath(button) {
   const query = new URLSearchParams({ wait: "all", timeout: "2s", cluster });
   if (shownStamp) query.set("seen", shownStamp);
   for (const name of ["for", "then"]) {
-    if (byId(name).value) query.set(name, byId(name).value);
+    const text = byId(name).value.trim();
+    if (text) query.set(name, text);
   }
   const value = encodeURIComponent(byId("new").value.trim());
   const route = button === "add" ? "add" : "set";
@@ -299,8 +307,8 @@ function drawRing(members) {
     node.shape.setAttribute("class", appearance(member));
     node.halo.setAttribute("r", member.self ? size + 3 : 0);
     node.text.setAttribute("y", size + 9);
-    node.text.textContent = isNamed ? member.name.slice(0, maximumLabelLength) : "";
-    node.title.textContent = [member.name, member.status, ...member.alarms].join(", ");
+    node.text.textContent = isNamed ? visible(member.name).slice(0, maximumLabelLength) : "";
+    node.title.textContent = [visible(member.name), member.status, ...member.alarms].join(", ");
   });
   const listed = new Set(members.map(member => member.address));
   for (const [address, node] of nodes) {
@@ -330,7 +338,7 @@ function row(member) {
   const element = document.createElement("tr");
   const role = member.role ? ` (${member.role})` : "";
   const copy = member.self ? "this node" : member.convergence;
-  const name = cell(member.name + role);
+  const name = cell(visible(member.name) + role);
   name.append(...member.alarms.map(alarm => textElement("small", alarm)));
   element.append(
     name, cell(member.address, "more"), cell(member.status, member.status), cell(member.version ?? "unknown", "more"),
@@ -377,7 +385,7 @@ function showVoters({ voters, voters_summary: summary }) {
 function show(response) {
   showVoters(response);
   showCluster(response.cluster);
-  byId("name").textContent = response.members.find(member => member.self)?.name ?? "";
+  byId("name").textContent = visible(response.members.find(member => member.self)?.name ?? "");
   if (response.stamp) showValue({ ...response.stamp, left_ms: response.left_ms });
   else showNoValue();
   byId("write").hidden = false;
@@ -406,7 +414,7 @@ function expireStatus() {
 }
 
 function alarmItem(alarm) {
-  const names = lastStatus.members.filter(member => member.alarms?.includes(alarm.name)).map(member => member.name);
+  const names = lastStatus.members.filter(member => member.alarms?.includes(alarm.name)).map(member => visible(member.name));
   const more = names.length > maximumNames ? ` and ${names.length - maximumNames} more` : "";
   const element = document.createElement("li");
   element.append(textElement("b", `Alarm ${alarm.name} on ${names.slice(0, maximumNames).join(", ")}${more}`));
@@ -577,7 +585,7 @@ function originText(entry) {
   let text = origins[entry.origin](entry);
   if (entry.token) text += ` as ${entry.token}`;
   if (entry.forced) text += ", forced";
-  return text;
+  return visible(text);
 }
 
 /** When an entry's value was written, or else when the node got it. The generation of a timer's end is not its time. */
