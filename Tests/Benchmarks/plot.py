@@ -14,7 +14,7 @@ import dataclasses
 import json
 import pathlib
 from collections.abc import Iterable
-from statistics import median
+from statistics import median, quantiles
 from typing import Any, NamedTuple
 
 from matplotlib import pyplot
@@ -63,8 +63,7 @@ class Point(NamedTuple):
 
 
 def percentile(values: list[float], share: float) -> float:
-    index = min(int(share * len(values)), len(values) - 1)
-    return sorted(values)[index]
+    return quantiles(values, n=100, method="inclusive")[round(share * 100) - 1]
 
 
 def read_json(name: str) -> Any:

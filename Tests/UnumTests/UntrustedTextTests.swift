@@ -37,4 +37,23 @@ struct UntrustedTextTests {
   func `a name in a URL cannot end its parameter`(name: String, encoded: String) {
     #expect(name.queryEncoded == encoded)
   }
+
+  @Test(arguments: [
+    ("a%20b%26c%3Dd+%23", "a b&c=d+#"), ("%2525", "%25"), ("a[1]|%C3%A9", "a[1]|é"), ("a|50%", "a|50%"), ("%ff", "%ff"),
+  ])
+  func `a parameter is decoded once, or stays as it is`(encoded: String, text: String) {
+    #expect(encoded.percentDecoded == text)
+  }
+
+  @Test func `a line does not escape its names again`() {
+    let name = UntrustedText.name("a\\b\u{202E}")
+    #expect(UntrustedText.line("\(name) says \u{9B}") == #""a\\b\u{202E}" says \u{9B}"#)
+  }
+
+  @Test func `JSON escapes every invisible character, and decodes to the same text`() {
+    let text = "é\u{7F}\u{9B}\u{202E}\u{E0041}\\"
+    let json = JSON.text(text)
+    #expect(json == #""é\u007f\u009b\u202e\udb40\udc41\\""#)
+    #expect(JSON.value(String.self, from: json) == text)
+  }
 }

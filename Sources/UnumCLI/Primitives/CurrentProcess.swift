@@ -24,8 +24,6 @@ enum CurrentProcess {
     return unsafe String(cString: path)
   }
 
-  static func mayExecute(_ path: String) -> Bool { unsafe access(path, X_OK) == 0 }
-
   static var identifier: Int { Int(getpid()) }
 
   /// Releases glibc's cached free memory to the system. That blocks all allocations for about a millisecond, which a
@@ -81,7 +79,8 @@ enum CurrentProcess {
     return copies
   }
 
-  /// The bytes of a file in /proc, which reports no size; empty if the file cannot be read.
+  /// The bytes of a file in /proc, which reports no size; empty if the file cannot be read. Foundation stops at the first
+  /// short read, and would miss all but 4 KiB of a process's children.
   static func bytes(in path: String) -> [UInt8] {
     guard let file = try? FileDescriptor.reading(path) else { return [] }
     defer { try? file.close() }

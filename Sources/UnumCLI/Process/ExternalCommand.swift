@@ -1,5 +1,6 @@
 // The user's command for `unum lock` or `unum watch --exec`, and why it could not be started.
 
+import FoundationEssentials
 import SystemPackage
 
 /// A program and its arguments. They are bytes, because a Swift string would corrupt an argument that is not valid
@@ -35,7 +36,9 @@ struct ExternalCommand: Sendable {
       if Self.isFile(name) { return ("it is not in PATH", "write ./\(name)") }
       return ("there is no such program", generalRemedy)
     }
-    guard CurrentProcess.mayExecute(path) else { return ("it is not executable", "allow that with chmod +x \(path)") }
+    guard FileManager.default.isExecutableFile(atPath: path) else {
+      return ("it is not executable", "allow that with chmod +x \(path)")
+    }
     return ("its interpreter is missing", "check its first line, such as #!/bin/sh")
   }
 

@@ -1,7 +1,6 @@
 // A private directory in `TMPDIR` or `/tmp` that lasts as long as one command, for the disks of `unum local`.
 
 import FoundationEssentials
-import Glibc
 import SystemPackage
 import Unum
 import UnumSystem
@@ -11,17 +10,13 @@ struct TemporaryDirectory: Sendable {
 
   init() throws(OutputError) {
     let parent = CurrentProcess.nonEmptyVariable("TMPDIR") ?? "/tmp"
-    // `mkdtemp` replaces these six letters.
-    let template = "unum-" + String(repeating: "X", count: 6)
-    var name = Array(FilePath(parent).appending(template).string.utf8CString)
-    guard unsafe mkdtemp(&name) != nil else {
-      let error = Errno(rawValue: errno)
+    path = FilePath(parent).appending("unum-\(UUID().uuidString.lowercased())")
+    do {
+      _ = try Directory.create(path.string)
+    } catch {
       throw OutputError(
-        output: "temporary directory \(parent) (TMPDIR)",
-        reason: FilePath(parent).appending(template).explanation(of: error).description)
+        output: "temporary directory \(parent) (TMPDIR)", reason: path.explanation(of: error).description)
     }
-    let bytesWithoutTerminator = name.dropLast().map { UInt8(truncatingIfNeeded: $0) }
-    path = FilePath(String(decoding: bytesWithoutTerminator, as: UTF8.self))
   }
 
   /// Removes the directory and its content, or prints an error.

@@ -172,26 +172,9 @@ struct Endpoint: Identifiable, Sendable {
     query["cluster"] = request.cluster
     if query.isEmpty { return url }
     let parameters = query.sorted { $0.key < $1.key }
-    let pairs = parameters.map { name, value in name + "=" + Self.percentEncoded(value) }
+    let pairs = parameters.map { name, value in name + "=" + value.queryEncoded }
     url += "?"
     url += pairs.joined(separator: "&")
     return url
-  }
-
-  private static func isSafeInQuery(_ character: Character) -> Bool {
-    guard character.isASCII else { return false }
-    return character.isLetter || character.isNumber || character == "." || character == "-"
-  }
-
-  /// Encodes a query value. Most values need no encoding and skip `URLComponents`, which takes about as long as
-  /// a node needs to serve the whole request.
-  private static func percentEncoded(_ value: String) -> String {
-    if value.allSatisfy(isSafeInQuery) { return value }
-    var url = URLComponents()
-    url.queryItems = [URLQueryItem(name: "", value: value)]
-    // The query is `=value`, because the item has no name.
-    let encoded = url.percentEncodedQuery?.dropFirst() ?? ""
-    // Many servers read a plus as a space.
-    return String(encoded).replacing("+", with: "%2B")
   }
 }

@@ -1,3 +1,5 @@
+import UnumText
+
 /// The path and the query of a request (RFC 9112, section 3.2).
 struct RequestTarget: Sendable {
   /// The segments of the path as they were sent, without empty ones.
@@ -26,25 +28,8 @@ struct RequestTarget: Sendable {
   /// Decodes a parameter's name or value. Forms, and most client libraries, write a space as a plus.
   private static func decoded(form bytes: some Collection<UInt8>) -> String {
     let text = String(decoding: bytes, as: UTF8.self)
-    guard bytes.contains(UInt8(ascii: "+")) else { return decoded(text) }
-    return decoded(text.replacing("+", with: " "))
-  }
-
-  /// Undoes percent-encoding (RFC 3986, section 2.1). Text with a broken escape is returned unchanged.
-  /// FoundationEssentials has no decoder.
-  static func decoded(_ text: String) -> String {
-    guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
-    let parts = Array(text.utf8).split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
-    var bytes = Array(parts[0])
-    // Each part after the first follows a percent sign, and so begins with two hexadecimal digits.
-    for part in parts.dropFirst() {
-      let digits = part.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-      guard digits.count == 2 else { return text }
-      let escapedByte = UInt8(digits[0] * 16 + digits[1])
-      bytes.append(escapedByte)
-      bytes += part.dropFirst(2)
-    }
-    return String(decoding: bytes, as: UTF8.self)
+    guard bytes.contains(UInt8(ascii: "+")) else { return text.percentDecoded }
+    return text.replacing("+", with: " ").percentDecoded
   }
 }
 

@@ -79,8 +79,7 @@ def extract(pattern: str, text: str) -> str:
 
 
 def percentile(values: Sequence[float], share: float) -> float:
-    index = min(int(share * len(values)), len(values) - 1)
-    return sorted(values)[index]
+    return statistics.quantiles(values, n=100, method="inclusive")[round(share * 100) - 1]
 
 
 def interleaved_medians(rounds: int, *sources: Iterator[float]) -> list[float]:
