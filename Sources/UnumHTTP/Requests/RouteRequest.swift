@@ -30,7 +30,7 @@ final class RouteRequest: Sendable {
     self.fields = fields
     self.body = body
     self.client = client
-    arguments = argumentCount == 0 ? [] : target.segments.suffix(argumentCount).map(RequestTarget.decoded)
+    arguments = argumentCount == 0 ? [] : target.segments.suffix(argumentCount).map(\.percentDecoded)
     format = ResponseFormat(of: target, fields, isError: false)
   }
 
@@ -73,7 +73,7 @@ final class RouteRequest: Sendable {
   /// Whether the client wants the page: every browser accepts `text/html` when it opens an address.
   var wantsPage: Bool {
     guard route == .summary, self["format"] == nil else { return false }
-    return ResponseFormat.isAccepted(anyOf: ["text/html"], by: fields["accept"])
+    return AcceptField(fields["accept"] ?? "").names("text/html")
   }
 
   /// Refuses a request that is meant for another cluster.
@@ -139,11 +139,11 @@ final class RouteRequest: Sendable {
   }
 
   /// Refuses a parameter in the body, where it would be ignored: `curl -d for=30m` would make a permanent write instead
-  /// of a timed one. Other bodies, such as those of webhooks, are allowed.
+  /// of a timed one. So would the same in JSON. Other bodies, such as those of webhooks, are allowed.
   private func refuseParametersInBody() throws(RouteError) {
     guard let bytes = body?.readableBytesView else { return }
-    let fieldNames = FormBody.fieldNames(in: bytes, fields: fields)
-    guard let name = fieldNames.first(where: { specification.parameters.contains($0) }) else { return }
+    let formField = FormBody.fieldNames(in: bytes, fields: fields).first { specification.parameters.contains($0) }
+    guard let name = formField ?? (isWrite ? JSONBody.writeParameter(in: bytes) : nil) else { return }
     throw .badRequest("\(name)= belongs in the query, after a ? in the address, and not in the body")
   }
 

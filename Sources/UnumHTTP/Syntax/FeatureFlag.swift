@@ -41,13 +41,21 @@ enum FeatureFlag: Hashable, Sendable {
 
   /// Evaluates a partial rollout for the user that the body names.
   private func evaluateRollout(at percentage: Int64, for body: ByteBuffer?) -> FlagEvaluation {
+    let example = #"as in {"context":{"targetingKey":"1234"}}"#
+    // Responses are cached by their error code, so both faults of the syntax share one text.
+    var syntaxAdvice: String { "The body must be JSON in UTF-8, \(example)." }
     // People who try a flag with curl send no body, which counts as no context.
     var request = "{}"
-    if let body, body.readableBytes > 0 { request = String(buffer: body) }
-    let example = #"as in {"context":{"targetingKey":"1234"}}"#
+    if let body, body.readableBytes > 0 {
+      // Replacing the bad bytes would put different users into one bucket.
+      guard let text = TextFile.text(from: body.readableBytesView) else {
+        return FlagEvaluation(key, error: "PARSE_ERROR", syntaxAdvice)
+      }
+      request = text
+    }
     guard let parsed = JSON.value(FlagEvaluationRequest.self, from: request, keepsNames: true) else {
       let isJSON = JSON.value(AnyJSON.self, from: request) != nil
-      guard isJSON else { return FlagEvaluation(key, error: "PARSE_ERROR", "The body must be JSON, \(example).") }
+      guard isJSON else { return FlagEvaluation(key, error: "PARSE_ERROR", syntaxAdvice) }
       return FlagEvaluation(
         key, error: "INVALID_CONTEXT", "The context must be an object, and its targetingKey a string, \(example).")
     }
@@ -76,8 +84,6 @@ private struct FlagEvaluationRequest: Decodable {
   struct Context: Decodable { var targetingKey: String? }
   var context: Context?
 }
-
-private struct AnyJSON: Decodable { init(from decoder: any Decoder) {} }
 
 /// The metadata of a result in the OpenFeature Remote Evaluation Protocol (OFREP). It tells an application how far it
 /// can trust the flag. SDKs show the application this metadata, but not our response headers.

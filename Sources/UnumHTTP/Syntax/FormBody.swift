@@ -10,7 +10,8 @@ enum FormBody {
   static func fieldNames(in body: ByteBufferView, fields: RequestFields) -> [String] {
     guard !body.isEmpty, !looksLikeJSON(body) else { return [] }
     let type = fields["content-type"] ?? ""
-    let lines = String(decoding: body, as: UTF8.self).split(whereSeparator: \.isNewline)
+    // A body from a file may begin with a byte order mark.
+    let lines = String(decoding: body, as: UTF8.self).trimmingPrefix("\u{FEFF}").split(whereSeparator: \.isNewline)
     if type.matches("multipart/", asPrefix: true) { return lines.compactMap(partName) }
     let text = lines.joined(separator: "&")
     if type.matches("application/x-www-form-urlencoded", asPrefix: true) { return names(inQuery: text) }

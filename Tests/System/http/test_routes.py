@@ -329,6 +329,10 @@ def test_options_and_a_wrong_method_get_the_allowed_methods(node, path, allowed)
     [
         ("", "application/json"),
         ("", "text/html, Application/JSON;q=0.5"),
+        ("", "application/json, text/plain;q=0.5"),
+        ("", "application/json, text/javascript, */*; q=0.01"),
+        ("", "*/*, text/*;q=0.9"),
+        ("", "application/*"),
         ("?format=json", "text/plain"),
     ],
 )
@@ -346,6 +350,9 @@ def test_the_format_parameter_or_the_accept_header_selects_json(node, query, acc
         ("", "application/json;q=0.000, */*"),
         ("", "*/*"),
         ("", "application/jsonx"),
+        ("", "application/json, text/plain, */*"),
+        ("", "application/json, */*"),
+        ("", "text/plain, application/json;q=0.1"),
         ("", "text/plain, application/problem+json"),
         ("?format=text", "application/json"),
     ],
@@ -477,7 +484,7 @@ def test_the_root_as_json_is_the_openapi_document(node):
 
 
 def test_untrusted_text_never_becomes_markup_in_the_page(start):
-    node = start(name="<script>'&\"")
+    node = start("--name", "<script>'&\"")
 
     # The notifier's name is "<img src=x>".
     node.ask("POST /notify/5/5?notifier=%3Cimg%20src=x%3E")
