@@ -16,6 +16,7 @@ final class HTTPConnection: ChannelInboundHandler {
   private(set) var machine: ConnectionStateMachine
   private let table: ConnectionTable
   private var context: ChannelHandlerContext?
+  private let decoder: RequestDecoder = RequestDecoder()
   /// The context of `RawInputHandler`, through which we feed bytes to NIO's decoder.
   fileprivate var decoderContext: ChannelHandlerContext?
   /// The present request, from its head until its response.
@@ -54,13 +55,7 @@ final class HTTPConnection: ChannelInboundHandler {
   }
 
   /// The pipeline that ends in this handler, without TLS.
-  var handlers: [any ChannelHandler] {
-    var limits = NIOHTTPDecoderLimitConfiguration()
-    limits.maxHeaderFieldSize = HTTPLimits.maximumHeadSize
-    limits.maxHeaderListSize = HTTPLimits.maximumHeadSize
-    limits.maxHeaderFieldCount = HTTPLimits.maximumFieldCount
-    return [RawInputHandler(self), ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)), self]
-  }
+  var handlers: [any ChannelHandler] { [RawInputHandler(self), ByteToMessageHandler(decoder), self] }
 
   var activity: ConnectionStateMachine.Activity { machine.activity(at: table.sweepCount) }
 
@@ -110,7 +105,9 @@ final class HTTPConnection: ChannelInboundHandler {
         self.request = request
         handle(.headDecoded(request.summary))
       case .body(let bytes): try appendToBody(bytes)
-      case .end: handle(.requestDecoded)
+      case .end:
+        if request?.fields["upgrade"] != nil { decoder.ignoreUpgrade() }
+        handle(.requestDecoded)
       }
     } catch {
       handle(.requestFailed(error))

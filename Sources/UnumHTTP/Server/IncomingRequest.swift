@@ -28,6 +28,10 @@ final class IncomingRequest {
     if let expect, !expect.matches("100-continue") {
       throw RouteError(.expectationFailed, "the only Expect that is supported is 100-continue")
     }
+    // Beside Upgrade, the decoder does not check the coding, and would take such a body for the next request.
+    if fields["upgrade"] != nil, fields["transfer-encoding"]?.matches("chunked") == false {
+      throw .badRequest("the only Transfer-Encoding that is supported is chunked")
+    }
     let isLast = IncomingRequest.endsConnection(head, fields, isHTTP10: isHTTP10)
     target = RequestTarget(try IncomingRequest.pathAndQuery(of: head, isSecure: isSecure, &fields))
     route = Route(matching: target.segments)
@@ -47,8 +51,6 @@ final class IncomingRequest {
   }
 
   private static func endsConnection(_ head: HTTPRequestHead, _ fields: RequestFields, isHTTP10: Bool) -> Bool {
-    // The decoder reads no more requests after an Upgrade field.
-    if fields["upgrade"] != nil { return true }
     // HTTP/1.1 keeps the connection by default, so the usual request skips the search in `isKeepAlive`.
     if !isHTTP10, fields["connection"] == nil { return false }
     return !head.isKeepAlive

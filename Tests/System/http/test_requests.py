@@ -140,6 +140,77 @@ def test_a_parameter_at_the_end_of_a_large_form_is_refused(node, line):
     assert "wait= belongs in the query" in response.text
 
 
+def post_bytes(node, path, body):
+    return node.connect().write(request(f"POST {path}", f"Content-Length: {len(body)}") + body).response()
+
+
+@pytest.mark.parametrize(
+    "name, body",
+    [
+        ("for", b'{"for":"30m","then":0}'),
+        ("then", b'\xef\xbb\xbf{\r\n  "then": 0\r\n}\r\n'),
+        ("wait", b'{"note":"f\xfcr","wait":null}'),
+        ("force", b'{"labels":{},"force":true}'),
+        ("for", b"'{then:0,for:30m}'"),
+        ("for", b"{'for': '30m'}"),
+        ("for", b'{"For":"30m"}'),
+        ("for", '{"for":"30m"}'.encode("utf-16")),
+        ("for", b"\xef\xbb\xbffor=30m"),
+    ],
+)
+def test_a_writes_parameter_in_its_body_is_refused(node, name, body):
+    before = node.stamp()
+
+    response = post_bytes(node, "/set/5", body)
+
+    assert response.status == 400
+    assert f"{name}= belongs in the query" in response.text
+    assert node.stamp() == before
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        b'{"note":"down, wait: 5","labels":{"for":"5m"},"value":"97%","timeout":600,"cluster":"eu"}',
+        b'[{"for":"5m"}]',
+        b'{"\\ud800":null}',
+        b'{"f\xfcr":1}',
+        b'{"text":"check "db" failed, then: restart","labels":{"note":"a","for":"5m"}}',
+        b'{"a":' * 10_000,
+    ],
+    ids=["own fields", "an array", "half a character", "Latin-1", "bad quotes", "deep"],
+)
+def test_a_webhooks_body_is_ignored(node, body):
+    assert post_bytes(node, "/set/5", body).successful_text == "5"
+
+
+def test_a_value_in_the_body_may_come_from_a_file_that_windows_has_saved(node):
+    assert post_bytes(node, "/set", b"\xef\xbb\xbf7\r\n").successful_text == "7"
+    assert "the body is not UTF-8" in post_bytes(node, "/set", "7".encode("utf-16")).text
+
+
+def test_a_flags_context_must_be_utf_8(node):
+    node.write(50)
+    context = '{"context":{"targetingKey":"müller"}}'
+
+    def evaluate(encoding):
+        return post_bytes(node, "/ofrep/v1/evaluate/flags/rollout", context.encode(encoding)).json
+
+    assert evaluate("utf-8-sig") == evaluate("utf-8")
+    assert evaluate("utf-8")["reason"] == "SPLIT"
+    assert evaluate("latin-1")["errorCode"] == "PARSE_ERROR"
+
+
+def test_offers_to_upgrade_do_not_end_the_connection(node):
+    offer = ["Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AAMAAABk"]
+    chunked = request("POST /set", *offer, "Transfer-Encoding: chunked") + b"1\r\n6\r\n0\r\n\r\n"
+    requests = [request("POST /set", *offer, body="5"), request("GET /get", *offer), chunked, request("GET /get")]
+
+    connection = node.connect().write(b"".join(requests))
+
+    assert [connection.response().successful_text for _ in requests] == ["5", "5", "6", "6"]
+
+
 def test_a_client_that_keeps_sending_after_a_refusal_still_gets_the_response(node):
     connection = node.connect().send("POST /set/5", body="x" * 1_000_000)
     assert connection.response().status == 413
