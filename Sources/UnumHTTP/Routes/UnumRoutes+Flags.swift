@@ -13,6 +13,9 @@ extension UnumRoutes {
     struct Stream: Encodable {
       let type = "sse"
       let endpoint: [String: String]
+      /// A hidden tab closes its stream after this time, which is the least that the protocol allows. A browser has
+      /// six connections to a host, and with six streams it could not fetch the flags any more.
+      let inactivityDelaySec: Int = 1
     }
     let flags: [FlagEvaluation]
     let metadata: FeatureFlagMetadata

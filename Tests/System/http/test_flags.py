@@ -325,6 +325,8 @@ def test_the_etag_of_a_bulk_evaluation_depends_on_the_user_and_the_value(node):
 def test_the_advertised_stream_asks_for_a_refetch_after_each_write(node, header):
     [stream] = node.ask(f"POST {FLAGS}").json["eventStreams"]
     assert stream["type"] == "sse"
+    # Hidden tabs would otherwise keep all of a browser's connections to the node.
+    assert stream["inactivityDelaySec"] == 1
     query = stream["endpoint"]["requestUri"].removeprefix("/watch")
     events = node.watch(query, header)
     assert_initial_events(events)
@@ -333,6 +335,12 @@ def test_the_advertised_stream_asks_for_a_refetch_after_each_write(node, header)
 
     assert next(events)["data"]["value"] == 5
     assert next(events) == REFETCH_EVENT
+
+
+def test_a_refetch_may_carry_what_its_event_has_said(node):
+    response = node.ask(f"POST {FLAGS}?flagConfigEtag=abc&flagConfigLastModified=2026-02-20T21:28:18Z")
+
+    assert len(response.json["flags"]) == FLAG_COUNT
 
 
 def test_cors_permits_only_the_allowed_origins_and_only_reads_of_the_value(start):

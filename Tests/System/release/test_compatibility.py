@@ -86,7 +86,7 @@ ROUTES = {
     "/metrics": "GET cluster format",
     "/history": "GET cluster format",
     "/ofrep/v1/evaluate/flags/{key}": "POST cluster format",
-    "/ofrep/v1/evaluate/flags": "POST If-None-Match cluster format",
+    "/ofrep/v1/evaluate/flags": "POST If-None-Match cluster format flagConfigEtag flagConfigLastModified",
     "/openapi.json": "GET cluster format",
 }
 VARIABLES = """ADVERTISE_ADDR ALLOWED_HOSTS ALLOWED_ORIGINS ALONE BIND_ADDR CLUSTER_ADDR CLUSTER_NAME CLUSTER_SIZE
