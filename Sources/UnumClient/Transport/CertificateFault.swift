@@ -23,6 +23,8 @@ extension NodeError {
     case untrusted
     /// The certificate is not for the host in the address.
     case otherName
+    /// The host's name has a character that DNS names in certificates may not have, such as an underscore.
+    case uncheckableName
     /// The certificate is untrusted or outside its dates. The client could not read the dates, as behind a proxy.
     case unverified
   }
@@ -83,6 +85,7 @@ extension NodeError.CertificateFault {
     case .notYetValid: "\(subject) \(be) not valid yet"
     case .untrusted: "\(subject) \(be) not trusted"
     case .otherName: "\(subject) \(be) for another name"
+    case .uncheckableName: "\(subject) cannot be checked: TLS allows only letters, digits, - and . in a host's name"
     case .unverified: "\(subject) \(be) not trusted, or \(have) expired"
     }
   }

@@ -30,7 +30,7 @@ extension NodeError {
     case .refused(let refusal): return verdict(of: refusal)
     case .otherCluster: return .otherCluster
     case .unready, .cutOff: return .notReady
-    case .unresolved, .nobodyListens, .certificate, .silence, .notANode, .truncated, .broken:
+    case .unresolved, .nobodyListens, .notTLS, .certificate, .silence, .notANode, .truncated, .broken:
       let mayHaveReachedNode = wasSent && proxyRefusal == nil
       return isWrite && mayHaveReachedNode ? .unknownOutcome : .unreachable
     }

@@ -14,6 +14,7 @@ extension NodeError: CustomStringConvertible {
     switch cause {
     case .unresolved(let reason): "cannot look up the name of \(Endpoint.origin(of: address)): \(reason)"
     case .nobodyListens: "nobody listens at \(address)"
+    case .notTLS: description(ofFault: "that port does not speak TLS")
     case .certificate(let fault): fault.description(at: address)
     case .silence(let time): "\(stepDescription) timed out after \(time.formatted)"
     case .notANode(let status):
@@ -64,11 +65,11 @@ extension NodeError: CustomStringConvertible {
     case .certificate(.notYetValid): "Check this machine's clock"
     case .certificate(.expired) where whileOthersServe: "Renew the certificate"
     case .certificate(.expired): "Until the renewal, run this command on a node's host, without an address"
+    case .certificate(.uncheckableName): "Use another host name or an IP address from the subjectAltName"
     case .certificate where whileOthersServe: "Compare its TLS files with the other nodes'"
     case .certificate(.otherName): "Use a host name from the subjectAltName"
     case .certificate: "The --ca-file, or the ca.crt in --secrets-dir, must hold the CA's current root"
-    case .broken where step == .handshake, .truncated where step == .handshake:
-      "Check the port against the node's --https"
+    case .notTLS: "Check the port against the node's --https"
     case .nobodyListens where whileOthersServe: "Check the port, and that no firewall rejects it"
     // The connection has opened, so a firewall is only a guess.
     case .silence where whileOthersServe && step != .connection: "Check that the node runs, and its log"
@@ -89,8 +90,11 @@ extension [NodeError] {
     var sentences: [String] = []
     var remaining = self[...]
     while let failure = remaining.popFirst() {
-      let others = remaining.filter(failure.sharesSentence).map(\.address)
-      remaining.removeAll(where: failure.sharesSentence)
+      var others: [String] = []
+      if failure.mayShareSentence {
+        others = remaining.filter(failure.sharesSentence).map(\.address)
+        remaining.removeAll(where: failure.sharesSentence)
+      }
       let text = failure.description(alsoAt: others)
       sentences.append(sentences.isEmpty ? text : failure.capitalizing(text))
     }
@@ -118,7 +122,10 @@ extension [NodeError] {
 extension NodeError {
   /// Whether one sentence can describe both failures.
   fileprivate func sharesSentence(with other: NodeError) -> Bool {
-    guard cause == other.cause, step == other.step, hint == other.hint else { return false }
+    cause == other.cause && step == other.step && hint == other.hint
+  }
+
+  fileprivate var mayShareSentence: Bool {
     if case .certificate = cause { return true }
     return isTimeout || cause == .nobodyListens
   }
@@ -137,7 +144,7 @@ extension NodeError {
     let beginsWithHost =
       switch cause {
       case .unresolved, .nobodyListens, .certificate, .silence: false
-      case .truncated, .broken: step == .response
+      case .notTLS, .truncated, .broken: step == .response
       case .notANode, .otherCluster, .unready, .cutOff, .refused: true
       }
     return beginsWithHost ? text : text.prefix(1).uppercased() + text.dropFirst()

@@ -1,11 +1,7 @@
 // How a request to one node can fail. `NodeError+Verdict.swift` says what a failure means for the call, and
 // `NodeError+Wording.swift` has its sentences.
 
-import AsyncHTTPClient
-import NIOCore
 import NIOHTTP1
-import NIOPosix
-import SystemPackage
 
 extension StoreError {
   static func invalid(_ problem: String) -> StoreError { StoreError(.invalid, problem) }
@@ -19,6 +15,8 @@ public struct NodeError: Error, Equatable {
     case unresolved(String)
     /// The connection was refused.
     case nobodyListens
+    /// The port has answered the TLS handshake in another protocol.
+    case notTLS
     /// The client rejected the node's certificate.
     case certificate(CertificateFault)
     /// The node sent nothing for this long.
@@ -89,29 +87,10 @@ public struct NodeError: Error, Equatable {
   }
 
   init(_ node: Endpoint, _ error: any Error) {
-    switch error {
-    case let error as NodeError: self = error
-    case let error as NIOConnectionError:
-      if let attempt = error.connectionErrors.first {
-        self.init(node, attempt.error)
-      } else {
-        self.init(node, .unresolved("\(error)"))
-      }
-    case let error as IOError:
-      let code = Errno(rawValue: error.errnoCode)
-      if code == .connectionRefused {
-        self.init(node, .nobodyListens)
-      } else {
-        self.init(node, .broken(code.description))
-      }
-    case HTTPParserError.invalidEOFState: self.init(node, .truncated)
-    case let error as HTTPClientError where error == .remoteConnectionClosed: self.init(node, .truncated)
-    case is CancellationError: self.init(node, .broken(StoreError.cancelled.description))
-    case is HTTPParserError: self.init(node, .broken("the answer is not HTTP"))
-    default:
-      let message = "\(error)"
-      let tlsFault = Self.tlsFaults.first { message.contains($0.key) }
-      self.init(node, tlsFault?.value ?? .broken(message))
+    if let error = error as? NodeError {
+      self = error
+    } else {
+      self.init(node, Cause(error))
     }
   }
 
@@ -121,18 +100,9 @@ public struct NodeError: Error, Equatable {
     switch cause {
     case .nobodyListens, .silence: hint = node.portHint
     case .truncated: if !node.isSecure { hint = "if that port speaks TLS, use https://" }
-    case .unresolved, .certificate, .notANode, .otherCluster, .unready, .cutOff, .refused, .broken: break
+    case .unresolved, .notTLS, .certificate, .notANode, .otherCluster, .unready, .cutOff, .refused, .broken: break
     }
   }
-
-  /// The causes of TLS errors, by substring. BoringSSL's messages are 250 characters long, and its errors have no
-  /// types to match on.
-  private static let tlsFaults: KeyValuePairs<String, Cause> = [
-    "CERTIFICATE_VERIFY_FAILED": .certificate(.unverified),
-    "failedToValidateHostname": .certificate(.otherName),
-    "WRONG_VERSION_NUMBER": .broken("that port does not speak TLS"),
-    "EOF during handshake": .broken("the server closed the connection"),
-  ]
 
   /// The node's error response, if that is the cause.
   public var refusal: NodeRefusal? {

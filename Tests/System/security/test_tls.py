@@ -777,6 +777,41 @@ def test_a_wrong_scheme_gets_a_hint(start_tls):
     assert "that port does not speak TLS. Check the port" in https_to_http_port.stderr
 
 
+def test_a_host_name_with_an_underscore_is_named_as_the_cause(network, tmp_path):
+    host = network.host("10.0.0.1/24")
+    certificate = Certificate("shop_unum_1", issuer=AUTHORITY)
+    host.start("--https", ":8443", *tls_options(tmp_path, certificate.chain, certificate.key_text())).await_writable()
+    host.set_names({"shop_unum_1": ["10.0.0.1"]})
+
+    result = unum(f"get --ca-file {tmp_path}/root.pem https://shop_unum_1:8443", wrapper=host.nsenter)
+
+    error = assert_fails(result, ExitStatus.NO_RESPONSE)
+    assert "TLS allows only letters, digits, - and . in a host's name. Use another host name" in error
+
+
+def test_a_ca_with_the_same_name_and_another_key_is_not_trusted(start_tls, tmp_path):
+    successor = Certificate()
+    successor.name = AUTHORITY.name
+    node = start_tls(Certificate("localhost", issuer=successor))
+
+    result = unum(f"get --ca-file root.pem {https_url(node)}", directory=tmp_path)
+
+    assert "is not trusted. The --ca-file" in assert_fails(result, ExitStatus.NO_RESPONSE)
+
+
+def test_any_other_tls_error_has_its_reason_and_no_guess(spawn):
+    protocol_version_alert = bytes([21, 3, 3, 0, 2, 2, 70])
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        command = spawn(f"get https://127.0.0.1:{server.getsockname()[1]}")
+        connection, _ = server.accept()
+        with connection:
+            connection.recv(4096)
+            connection.sendall(protocol_version_alert)
+            command.wait(DEFAULT_TIMEOUT)
+
+    assert 'failed: TLS reports "tlsv1 alert protocol version". Check that the node runs' in command.output()
+
+
 def test_only_a_url_without_a_port_gets_a_hint_about_the_default_port(network):
     host_without_node = network.host("10.0.0.1/24")
 
