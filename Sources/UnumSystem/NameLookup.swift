@@ -33,10 +33,11 @@ package enum NameLookup {
     }
     defer { unsafe freeaddrinfo(list) }
     var found: [String] = []
+    var seen: Set<String> = []
     var next = unsafe list
     while let info = unsafe next?.pointee {
       // Each address is listed once for each kind of socket.
-      if let address = unsafe text(of: info), !found.contains(address) { found.append(address) }
+      if let address = unsafe text(of: info), seen.insert(address).inserted { found.append(address) }
       unsafe next = info.ai_next
     }
     return found

@@ -206,7 +206,7 @@ struct FailoverTests {
     let node = SimulatedCall.endpoints[0]
     var table = NodeTable(cluster: nil, probeLifetime: .zero)
     var failover = Failover(.write, probeDelay: SimulatedCall.probeDelay)
-    failover.update([node], expectsMore: false)
+    failover.update([node])
     // A lone address gets the write without a probe, and so without the cluster's name.
     _ = failover.nextStep(at: SimulatedCall.epoch, with: &table)
     table.adopt("staging")
@@ -234,10 +234,10 @@ struct FailoverTests {
       Endpoint("a").pinned(to: "10.0.0.1", with: pool), Endpoint("a").pinned(to: "10.0.0.2", with: pool)
     )
     var call = try CallWithName()
-    call.failover.update([old], expectsMore: false)
+    call.failover.update([old])
     #expect(call.step(atMillisecond: 0) == "probe 10.0.0.1")
 
-    call.failover.update([new], expectsMore: false)
+    call.failover.update([new])
 
     #expect(call.step(atMillisecond: 100) == "probe 10.0.0.2")
   }
@@ -251,7 +251,7 @@ struct FailoverTests {
     init() throws {
       var name = try Endpoint("nodes")
       name.lookup = .pending
-      failover.update([name, known], expectsMore: false)
+      failover.update([name, known])
     }
 
     mutating func step(atMillisecond time: Int) -> String {

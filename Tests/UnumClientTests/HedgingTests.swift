@@ -21,7 +21,7 @@ import Testing
     var schedule = HedgeSchedule(interval: .seconds(10))
     let start = ContinuousClock.now
     func nextNode(atMillisecond milliseconds: Int) -> String? {
-      schedule.beginAttempt(among: nodes, at: start + .milliseconds(milliseconds))?.name
+      schedule.beginAttempts(1, among: nodes, at: start + .milliseconds(milliseconds)).first?.name
     }
 
     #expect(nextNode(atMillisecond: 0) == "a:8080")
@@ -56,7 +56,7 @@ import Testing
     func askedInAMinute(among nodes: [Endpoint]) -> [String] {
       (0..<60).compactMap { _ in
         now += .seconds(1)
-        return schedule.beginAttempt(among: nodes, at: now)?.host
+        return schedule.beginAttempts(1, among: nodes, at: now).first?.host
       }
     }
 

@@ -94,6 +94,8 @@ struct SimulatedCall {
   /// The index of the node that has made the call fail.
   private(set) var decider: Int?
   private(set) var error: StoreError?
+  /// The most nodes that one step has had to look at.
+  private(set) var longestShortlist = 0
 
   private let endpoints: [Endpoint]
   private let start: ContinuousClock.Instant
@@ -119,11 +121,12 @@ struct SimulatedCall {
     start = Self.epoch + time
     failover = Failover(kind, probeDelay: Self.probeDelay)
     self.endpoints = Array(endpoints.prefix(nodes.count))
-    failover.update(table.ordered(self.endpoints, at: start), expectsMore: false)
+    failover.update(table.ordered(self.endpoints, at: start))
     while server == nil, error == nil { take(failover.nextStep(at: now, with: &self.table)) }
   }
 
   private mutating func take(_ step: Failover.Step) {
+    longestShortlist = max(longestShortlist, failover.shortlist.nodes.count)
     switch step {
     case .probe(let node):
       let index = index(of: node)

@@ -6,6 +6,7 @@
 import ArgumentParser
 import NIOConcurrencyHelpers
 import Unum
+import UnumClient
 import UnumText
 
 @main
@@ -30,6 +31,7 @@ enum Program {
     }
     do {
       try UsageAdvice.refuseUnknownCommand(in: CurrentProcess.arguments.dropFirst())
+      try refuseTooManyArguments()
       let command = try parse(ownArguments)
       try RepeatedOption.refuseAny(in: CurrentProcess.arguments.dropFirst())
       if command is LockCommand || command is WatchCommand { try prepareForChildren() }
@@ -72,6 +74,15 @@ enum Program {
     }
     if hasLog { flushLog() }
     CurrentProcess.end(0)
+  }
+
+  /// Refuses far more words than a command takes addresses, because ArgumentParser would need minutes for them.
+  private static func refuseTooManyArguments() throws(ConfigurationError) {
+    let limit = ClusterClient.maximumAddresses
+    guard ownArguments.count > 2 * limit else { return }
+    throw ConfigurationError(
+      given: "\(ownArguments.count) arguments", problem: "that is more than the limit of \(limit) addresses",
+      remedy: "give a few nodes of the cluster")
   }
 
   /// Parses the arguments. It tries the named subcommand directly, which is quicker: `RootCommand` would first build

@@ -33,10 +33,14 @@ extension ClusterClient {
     return try await withThrowingTaskGroup(of: HedgeEvent<Value>.self) { tasks in
       defer { tasks.cancelAll() }
       var schedule = HedgeSchedule(interval: interval)
+      var nodes = orderedNodes
       var event = HedgeEvent<Value>.tick
+      var batch = (events: 0, hasFailure: false)
       while true {
         try Task.checkCancellation()
-        let nodes = table.withLockedValue { $0.ordered(resolver.nodes, at: .now) }
+        batch.events += 1
+        let isBatchFull = batch.events >= schedule.batchSize(among: nodes)
+        if isBatchFull { nodes = orderedNodes }
         switch event {
         case .succeeded(let node, let value):
           table.withLockedValue { $0.prefer(node) }
@@ -44,28 +48,38 @@ extension ClusterClient {
           return value
         case .failed(let node, let error):
           schedule.record(error, of: node)
-          if let (error, haveAllFailed) = schedule.failure(among: nodes) { try onFailure(error, haveAllFailed) }
+          batch.hasFailure = true
         case .tick:
-          let pause = schedule.pause(among: nodes)
-          tasks.addTask {
+          tasks.addTask { [pause = schedule.pause(among: nodes)] in
             try await Task.sleep(for: pause)
             return .tick
           }
         }
-        // Any earlier attempt has been slow or has failed, so check whether the DNS names have new addresses.
-        if schedule.hasAttempts { resolver.refresh(afterTrouble: true) }
-        if let node = schedule.beginAttempt(among: nodes, at: .now) {
-          let client = ClusterClient(of: node, like: self)
-          tasks.addTask {
-            do throws(StoreError) {
-              return .succeeded(node, try await attempt(client))
-            } catch {
-              return .failed(node, error)
-            }
+        if isBatchFull {
+          if batch.hasFailure, let (error, haveAllFailed) = schedule.failure(among: nodes) {
+            try onFailure(error, haveAllFailed)
           }
+          // Any earlier attempt has been slow or has failed, so check whether the DNS names have new addresses.
+          if schedule.hasAttempts { resolver.refresh(afterTrouble: true) }
+          for node in schedule.beginAttempts(batch.events, among: nodes, at: .now) {
+            tasks.addTask { await self.make(attempt, at: node) }
+          }
+          batch = (0, false)
         }
         event = try await tasks.next() ?? .tick
       }
+    }
+  }
+
+  private var orderedNodes: [Endpoint] { table.withLockedValue { $0.ordered(resolver.nodes, at: .now) } }
+
+  private func make<Value: Sendable>(
+    _ attempt: @Sendable (any ValueStore) async throws(StoreError) -> Value, at node: Endpoint
+  ) async -> HedgeEvent<Value> {
+    do throws(StoreError) {
+      return .succeeded(node, try await attempt(ClusterClient(of: node, like: self)))
+    } catch {
+      return .failed(node, error)
     }
   }
 
@@ -112,15 +126,23 @@ extension ClusterClient {
       }
       var results = [ProbeResult?](repeating: nil, count: nodes.count)
       var chosen: String?
+      var openCount = nodes.count
+      // Among many nodes, only some failures are worth a look at all of them. The timers cover the rest.
+      let batchSize = max(nodes.count / 16, 1)
       for await event in tasks {
-        if let event { results[event.index] = event.result }
+        if let event {
+          results[event.index] = event.result
+          openCount -= 1
+          let mayChoose = chosen == nil && event.result.failure == nil
+          guard mayChoose || openCount.isMultiple(of: batchSize) else { continue }
+        }
         let elapsed = ContinuousClock.now - startedAt
         let isInTime = elapsed < ClusterEvidence.timeout
         let evidence = zip(results, nodes).map { result, node in
           ClusterEvidence(try? result?.get(), at: node, isAwaited: result == nil && isInTime)
         }
         chosen = evidence.awaitsSecondAnswer ? nil : evidence.chosenCluster
-        if !results.contains(nil) { break }
+        if openCount == 0 { break }
         if chosen != nil, elapsed >= ClusterEvidence.laterAddressTimeout { break }
       }
       return (chosen, results)

@@ -29,32 +29,39 @@ struct StreamTable {
   }
 
   private var streams: [Stream.ID: Stream] = [:]
+  private var idsByNode: [Endpoint.ID: Set<Stream.ID>] = [:]
   private var lastID = 0
 
   /// Nil once a stream has been removed. Its late parts and its end then mean nothing.
   subscript(id: Stream.ID) -> Stream? {
     get { streams[id] }
-    set { streams[id] = newValue }
+    set {
+      guard let node = (newValue ?? streams[id])?.node.id else { return }
+      streams[id] = newValue
+      if newValue == nil { idsByNode[node]?.remove(id) } else { idsByNode[node, default: []].insert(id) }
+      if idsByNode[node]?.isEmpty == true { idsByNode[node] = nil }
+    }
   }
 
-  func hasStream(to node: Endpoint, as role: Role) -> Bool {
-    streams.values.contains { $0.node.id == node.id && $0.role == role }
-  }
+  private func streams(to node: Endpoint) -> [Stream] { idsByNode[node.id, default: []].compactMap { streams[$0] } }
+
+  func hasStream(to node: Endpoint, as role: Role) -> Bool { streams(to: node).contains { $0.role == role } }
 
   var hasDeniedStreams: Bool { streams.values.contains { $0.denial != nil } }
 
   mutating func add(to node: Endpoint, as role: Role, failureReport: String?) -> Stream {
     lastID += 1
     // A try without the token would take a turn at a balancer, so each repetition could reach the same cut-off node.
-    let needsToken = streams.values.contains { $0.node.id == node.id && $0.isEstablished && $0.needsToken }
+    let needsToken = streams(to: node).contains { $0.isEstablished && $0.needsToken }
     let stream = Stream(id: lastID, node: node, role: role, failureReport: failureReport, needsToken: needsToken)
-    streams[stream.id] = stream
+    self[stream.id] = stream
     return stream
   }
 
   /// Follows a stream that its node has answered. Returns the stream that this replaces, which the caller must cancel.
   mutating func establish(_ stream: Stream) -> Stream? {
-    let replaced = remove { $0.node.id == stream.node.id && $0.id != stream.id && $0.role == .followed }
+    let replaced = streams(to: stream.node).filter { $0.id != stream.id && $0.role == .followed }
+    for other in replaced { self[other.id] = nil }
     streams[stream.id]?.role = .followed
     streams[stream.id]?.isEstablished = true
     return replaced.first
@@ -74,7 +81,7 @@ struct StreamTable {
   /// Removes and returns these streams, which the caller must cancel.
   mutating func remove(where shouldRemove: (Stream) -> Bool) -> [Stream] {
     let removed = streams.values.filter(shouldRemove)
-    for stream in removed { streams[stream.id] = nil }
+    for stream in removed { self[stream.id] = nil }
     return removed
   }
 }

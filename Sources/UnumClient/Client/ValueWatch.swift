@@ -192,9 +192,11 @@ private final class WatchConnections: Sendable {
   private let appliedStamp: AppliedStamp?
   private let tracksSeenStamp: Bool
   private let state: NIOLockedValueBox<State>
+  private let lateWakeups: Coalescer
 
   init(of watch: ValueWatch) {
     client = watch.client
+    lateWakeups = Coalescer(on: client.loop)
     name = watch.name
     failureReport = watch.failureReport
     isReaderWorking = watch.isReaderWorking
@@ -379,11 +381,13 @@ private final class WatchConnections: Sendable {
     if let cluster { request.cluster = cluster }
     let isNamed = request.query["name"] != nil
     let cancel = client.transport.start(request, to: stream.node) { part in
-      let replaced = try self.state.withLockedValue { try $0.partReceived(part, on: stream.id, isNamed: isNamed) }
+      let (replaced, hasNews) = try self.state.withLockedValue { state in
+        (try state.partReceived(part, on: stream.id, isNamed: isNamed), state.machine.hasNewStamp(from: stream.node))
+      }
       replaced?.cancel()
       // Only an empty line completes an event. Waking the reader for every line would be most of the cost.
       if case .line(let line) = part, !line.isEmpty { return }
-      self.wake.yield()
+      if hasNews { self.wake.yield() } else { self.wakeSoon() }
     } onEnd: { failure in
       guard let failure else { return self.streamEnded(stream.id, with: nil) }
       if failure.isTokenWithheld, let denial = failure.head { return self.hold(stream, after: denial) }
@@ -400,7 +404,7 @@ private final class WatchConnections: Sendable {
       state.streams[stream.id]?.denial = denial
       state.machine.tokenWithheld(from: stream.node, after: denial)
     }
-    wake.yield()
+    wakeSoon()
   }
 
   /// Starts the waiting streams again, once the watch has chosen its cluster. Nodes of other clusters then refuse them.
@@ -454,10 +458,15 @@ private final class WatchConnections: Sendable {
       state.heartbeats.streamEnded(from: node)
       return state.machine.streamEnded(from: node, with: failure)
     }
-    wake.yield()
+    wakeSoon()
     guard isOpen else { return }
     let pause = reconnectsAtOnce ? .zero : WatchBackoff.pause()
     client.loop.scheduleTask(in: TimeAmount(pause)) { self.follow(node) }
+  }
+
+  /// Wakes the reader for something that brings no new stamp. The reader looks at all nodes each time.
+  private func wakeSoon() {
+    lateWakeups.request(forNodes: state.withLockedValue { $0.machine.nodeCount }) { [wake] in wake.yield() }
   }
 
   /// False once the stream has ended or been replaced, or the watch is closed.

@@ -66,6 +66,7 @@ private final class Call<Value: Sendable> {
   private let attempt: FailoverDriver.Attempt<Value>
   private let startedAt = ContinuousClock.now
   private var failover: Failover
+  private var nodesVersion: Int?
   private let request: ClientRequest
   private var responses: [Endpoint.ID: Served<Value>] = [:]
 
@@ -101,10 +102,10 @@ private final class Call<Value: Sendable> {
 
   private func nextStep() -> Failover.Step {
     // In the other order, we could miss a look-up that ends between the two lines.
-    let expectsMore = driver.resolver.expectsLookupResult
-    let nodes = driver.resolver.nodes
+    failover.expectsMoreNodes = driver.resolver.expectsLookupResult
+    let newNodes = driver.resolver.nodes(ifChangedSince: &nodesVersion)
     return driver.table.withLockedValue { table in
-      failover.update(table.ordered(nodes, at: startedAt), expectsMore: expectsMore)
+      if let newNodes { failover.update(table.ordered(newNodes, at: startedAt)) }
       return failover.nextStep(at: .now, with: &table)
     }
   }

@@ -32,25 +32,30 @@ struct HedgeSchedule {
     return min(timePerNode, Self.maximumPause)
   }
 
-  /// Records a new attempt, and returns its node: the first that has not been asked, or else the most overdue one.
-  /// Returns nil if no node is due.
-  mutating func beginAttempt(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
-    let usable = nodes.filter { $0.lookup != .pending }
-    let unasked = usable.first { attempts[$0.id] == nil }
-    guard let node = unasked ?? earliestDue(among: usable, at: now) else { return nil }
-    var nodeAttempts = attempts[node.id] ?? Attempts(lastStartedAt: now)
-    nodeAttempts.lastStartedAt = now
-    nodeAttempts.openCount += 1
-    attempts[node.id] = nodeAttempts
-    return node
+  /// How many failures and ticks share one look at all nodes. It is one until 32 nodes have been asked.
+  func batchSize(among nodes: [Endpoint]) -> Int { max(min(attempts.count, nodes.count) / 16, 1) }
+
+  /// Records up to this many new attempts, and returns their nodes: those that have not been asked, and then the most
+  /// overdue ones.
+  mutating func beginAttempts(_ limit: Int, among nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
+    var ids: Set<Endpoint.ID> = []
+    let usable = nodes.filter { $0.lookup != .pending && ids.insert($0.id).inserted }
+    var chosen = Array(usable.lazy.filter { [attempts] in attempts[$0.id] == nil }.prefix(limit))
+    if chosen.count < limit { chosen += overdueNodes(among: usable, at: now).prefix(limit - chosen.count) }
+    for node in chosen {
+      attempts[node.id, default: Attempts(lastStartedAt: now)].openCount += 1
+      attempts[node.id]?.lastStartedAt = now
+    }
+    return chosen
   }
 
-  private func earliestDue(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> Endpoint? {
+  /// The nodes that are due, the earliest first.
+  private func overdueNodes(among nodes: [Endpoint], at now: ContinuousClock.Instant) -> [Endpoint] {
     var overdue: [(node: Endpoint, time: ContinuousClock.Instant)] = []
     for node in nodes {
       if let time = nextAttemptTime(of: node), time <= now { overdue.append((node, time)) }
     }
-    return overdue.min { $0.time < $1.time }?.node
+    return overdue.sorted { $0.time < $1.time }.map(\.node)
   }
 
   /// When to ask a node again; nil if one of its attempts must end first.

@@ -10,18 +10,32 @@ import NIOCore
 import UnumSystem
 
 final class EndpointResolver: Sendable {
-  private struct Entry {
-    /// The nodes behind the address. Until a name is resolved, this is one placeholder, whose `lookup` is pending or
-    /// has failed.
-    var nodes: [Endpoint]
-    var isLookingUp = false
-    /// When the present look-up began, or the last one ended.
-    var changedAt: ContinuousClock.Instant?
+  private typealias Instant = ContinuousClock.Instant
 
-    func isYounger(than age: Duration) -> Bool {
-      guard let changedAt else { return false }
-      return .now - changedAt < age
-    }
+  /// A host name that we look up, and the index of its address.
+  private struct Name: Hashable {
+    let index: Int
+    let host: String
+  }
+
+  private struct Outcome {
+    let name: Name
+    let result: Result<[String], LookupError>
+    let startedAt: Instant
+  }
+
+  private struct State {
+    /// The nodes behind each address. Until a name is resolved, that is one placeholder, whose `lookup` is pending or
+    /// has failed.
+    var nodes: [[Endpoint]]
+    /// Counts the changes of `nodes`.
+    var version: Int = 0
+    /// The names without a running look-up, in the order in which their last one has ended.
+    var idleNames: [(name: Name, since: Instant?)] = []
+    /// The other names, by the start of their look-ups.
+    var openLookups: [Instant: Set<Name>] = [:]
+    var timers: [Instant: [Scheduled<Void>]] = [:]
+    var unpublished: [Outcome] = []
   }
 
   /// How long we wait for an address before we use a later one. This way the order of the addresses decides which
@@ -37,95 +51,115 @@ final class EndpointResolver: Sendable {
   let given: [Endpoint]
   private let connections: ConnectionPool
   private let loop: any EventLoop
-  private let entries: NIOLockedValueBox<[Entry]>
+  private let state: NIOLockedValueBox<State>
+  private let publications: Coalescer
   private let observers = NIOLockedValueBox<[ObjectIdentifier: @Sendable () -> Void]>([:])
 
   init(_ given: [Endpoint], connections: ConnectionPool, on loop: any EventLoop) {
     self.given = given
     self.connections = connections
     self.loop = loop
-    entries = NIOLockedValueBox(
-      given.map { address in
-        var node = address
-        if let host = node.hostToResolve, connections.needsLookup(of: host) {
-          if node.lookup == nil { node.lookup = .pending }
-        }
-        return Entry(nodes: [node])
-      })
+    publications = Coalescer(on: loop)
+    var state = State(nodes: given.map { [$0] })
+    for (index, address) in given.enumerated() where !address.isPlaceholder {
+      guard let host = address.hostToResolve, connections.needsLookup(of: host) else { continue }
+      state.nodes[index][0].lookup = .pending
+      state.idleNames.append((Name(index: index, host: host), nil))
+    }
+    self.state = NIOLockedValueBox(state)
   }
 
   /// Every node that is known now, in the order of the addresses.
-  var nodes: [Endpoint] { entries.withLockedValue { $0.flatMap(\.nodes) } }
+  var nodes: [Endpoint] { state.withLockedValue { $0.nodes.flatMap(\.self) } }
   /// Whether a look-up has just begun, and is worth waiting for if no known node responds.
   var expectsLookupResult: Bool { hasLookup(youngerThan: Self.minimumLookupInterval) }
   /// Whether a call should still wait for an unresolved name before it uses a later address.
   var pendingNamesHavePrecedence: Bool { hasLookup(youngerThan: Self.precedenceTimeout) }
 
+  /// The nodes, unless no look-up has ended since this version. Updates the version.
+  func nodes(ifChangedSince knownVersion: inout Int?) -> [Endpoint]? {
+    let current = state.withLockedValue { $0.version }
+    return exchange(&knownVersion, with: current) == current ? nil : nodes
+  }
+
   private func hasLookup(youngerThan age: Duration) -> Bool {
-    entries.withLockedValue { entries in
-      entries.contains { $0.isLookingUp && $0.isYounger(than: age) }
-    }
+    guard let latestStart = state.withLockedValue({ $0.openLookups.keys.max() }) else { return false }
+    return .now - latestStart < age
   }
 
   /// Starts the look-ups that are due, without waiting. After a slow or failed request they are due sooner.
   func refresh(afterTrouble: Bool) {
-    for (index, address) in given.enumerated() {
-      guard let host = address.hostToResolve, !address.isPlaceholder, connections.needsLookup(of: host) else {
-        continue
-      }
-      let maximumAge = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
-      let isDue = entries.withLockedValue { entries in
-        if entries[index].isLookingUp || entries[index].isYounger(than: maximumAge) { return false }
-        entries[index].isLookingUp = true
-        entries[index].changedAt = .now
-        return true
-      }
-      if isDue { lookUp(host, at: index) }
+    let maximumAge = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
+    let now = Instant.now
+    let dueNames = state.withLockedValue { state in
+      let due = state.idleNames.prefix { $0.since.map { now - $0 >= maximumAge } ?? true }.map(\.name)
+      guard !due.isEmpty else { return due }
+      state.idleNames.removeFirst(due.count)
+      state.openLookups[now, default: []].formUnion(due)
+      return due
     }
+    if !dueNames.isEmpty { lookUp(dueNames, at: now) }
   }
 
-  private func lookUp(_ host: String, at index: Int) {
-    let timeoutError = LookupError.timeout(after: Self.firstLookupTimeout)
+  private func lookUp(_ names: [Name], at start: Instant) {
     // The first two timers fire when `expectsLookupResult` and `pendingNamesHavePrecedence` expire.
     let timers = [
       loop.scheduleTask(in: TimeAmount(Self.minimumLookupInterval)) { self.notifyObservers() },
       loop.scheduleTask(in: TimeAmount(Self.precedenceTimeout)) { self.notifyObservers() },
-      loop.scheduleTask(in: TimeAmount(Self.firstLookupTimeout)) {
-        self.record(.failure(timeoutError), of: host, at: index)
-      },
+      loop.scheduleTask(in: TimeAmount(Self.firstLookupTimeout)) { self.timeOutLookups(startedAt: start) },
     ]
-    // A private queue gets its own thread. The look-up blocks, so on the global queue it would take a thread away from
-    // Swift's tasks.
-    DispatchQueue(label: "lookup").async { [self] in
-      let result = Result { () throws(LookupError) in try NameLookup.addresses(of: host) }
-      for timer in timers { timer.cancel() }
-      record(result, of: host, at: index, endsLookup: true)
+    state.withLockedValue { $0.timers[start, default: []] += timers }
+    for name in names {
+      // A private queue gets its own thread. The look-up blocks, so on the global queue it would take a thread away
+      // from Swift's tasks.
+      DispatchQueue(label: "lookup").async { [self] in
+        let result = Result { () throws(LookupError) in try NameLookup.addresses(of: name.host) }
+        state.withLockedValue { $0.unpublished.append(Outcome(name: name, result: result, startedAt: start)) }
+        publications.request(forNodes: given.count) { self.publishOutcomes() }
+      }
     }
   }
 
-  /// Records a look-up's result. After a failure, a name keeps the addresses of its last successful look-up.
-  /// `endsLookup` is false for our own timeout, because the system's look-up is then still running.
-  private func record(_ result: Result<[String], LookupError>, of host: String, at index: Int, endsLookup: Bool = false)
-  {
-    entries.withLockedValue { entries in
-      let previousNodes = entries[index].nodes
-      switch result {
-      case .success(let addresses):
-        let knownAddresses = previousNodes.compactMap(\.pin?.ip)
-        entries[index].nodes = Self.ordered(addresses, known: knownAddresses).map { ip in
-          if let node = previousNodes.first(where: { $0.pin?.ip == ip }) { return node }
-          return given[index].pinned(to: ip, with: connections.pinning(host, to: ip))
-        }
-      case .failure(let failure):
-        let isUnresolved = previousNodes.first?.isPlaceholder == true
-        if isUnresolved { entries[index].nodes[0].lookup = .failed(failure) }
-      }
-      if endsLookup {
-        entries[index].isLookingUp = false
-        entries[index].changedAt = .now
-      }
+  /// The system's look-ups go on, and may still bring a result.
+  private func timeOutLookups(startedAt start: Instant) {
+    let error = LookupError.timeout(after: Self.firstLookupTimeout)
+    state.withLockedValue { state in
+      for name in state.openLookups[start] ?? [] { record(.failure(error), of: name, in: &state) }
     }
     notifyObservers()
+  }
+
+  private func publishOutcomes() {
+    let unneededTimers = state.withLockedValue { state in
+      var timers: [Scheduled<Void>] = []
+      for outcome in exchange(&state.unpublished, with: []) {
+        record(outcome.result, of: outcome.name, in: &state)
+        state.idleNames.append((outcome.name, .now))
+        state.openLookups[outcome.startedAt]?.remove(outcome.name)
+        guard state.openLookups[outcome.startedAt]?.isEmpty == true else { continue }
+        state.openLookups[outcome.startedAt] = nil
+        timers += state.timers.removeValue(forKey: outcome.startedAt) ?? []
+      }
+      return timers
+    }
+    for timer in unneededTimers { timer.cancel() }
+    notifyObservers()
+  }
+
+  /// After a failure, a name keeps the addresses of its last successful look-up.
+  private func record(_ result: Result<[String], LookupError>, of name: Name, in state: inout State) {
+    state.version += 1
+    switch result {
+    case .success(let addresses):
+      let pinned = state.nodes[name.index].compactMap { node in node.pin.map { (ip: $0.ip, node: node) } }
+      let known = Dictionary(grouping: pinned, by: \.ip)
+      state.nodes[name.index] = Self.ordered(addresses, known: pinned.map(\.ip)).map { ip in
+        known[ip]?.first?.node ?? given[name.index].pinned(to: ip, with: connections.pinning(name.host, to: ip))
+      }
+    case .failure(let failure):
+      let isUnresolved = state.nodes[name.index].first?.isPlaceholder == true
+      if isUnresolved { state.nodes[name.index][0].lookup = .failed(failure) }
+    }
   }
 
   /// A random order spreads clients over the nodes. Known addresses keep their order, so that a client stays with its

@@ -54,13 +54,13 @@ final class Transport: Sendable {
   var hasToken: Bool { credentials.withLockedValue { $0.token != nil } }
 
   private func sendOnce(_ request: ClientRequest, to node: Endpoint) async throws(NodeError) -> ClientResponse {
-    let collected = NIOLockedValueBox<(head: NodeHeaders?, lines: [String])>((nil, []))
+    let collected = NIOLockedValueBox<(head: NodeHeaders?, text: String)>((nil, ""))
     // The caller's task wakes only once, when the response is complete.
     let (completions, sink) = AsyncStream.makeStream(of: NodeError?.self)
     let cancel = start(request, to: node) { part in
       switch part {
       case .head(let head): collected.withLockedValue { $0.head = head }
-      case .line(let line): collected.withLockedValue { $0.lines.append(line) }
+      case .line(let body): collected.withLockedValue { $0.text = body }
       }
     } onEnd: { failure in
       sink.yield(failure)
@@ -71,9 +71,9 @@ final class Transport: Sendable {
       throw NodeError(node, CancellationError())
     }
     if let failure { throw failure }
-    let (head, lines) = collected.withLockedValue { $0 }
+    let (head, text) = collected.withLockedValue { $0 }
     guard let head else { throw NodeError(node, CancellationError()) }
-    return ClientResponse(node: node, head: head, text: lines.joined(separator: "\n"))
+    return ClientResponse(node: node, head: head, text: text)
   }
 
   /// Asks for a node's headers. The HTTP status does not matter: a draining node says 503, and serves as before.
