@@ -18,4 +18,14 @@ struct StrayWordsTests {
   func `an address with colons is not taken for a clock time`(word: String) throws {
     try StrayWords.refuse(among: [word], of: "set")
   }
+
+  @Test(arguments: ["ms", "s", "m", "h", "d", "min", "Min.", "minutes,", " hours", "DAYS", "weeks", "month", "yr"])
+  func `a unit is no address`(word: String) {
+    #expect(throws: ConfigurationError.self) { try StrayWords.refuseUnits(among: [word, "node1"]) }
+  }
+
+  @Test(arguments: ["a,b,c,d", "h:8080", "h1", "m.example", "us", "ds", "http://min"])
+  func `a host that only resembles a unit is an address`(word: String) throws {
+    try StrayWords.refuseUnits(among: [word])
+  }
 }

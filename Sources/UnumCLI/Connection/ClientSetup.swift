@@ -26,7 +26,10 @@ struct ClientSetup: Sendable {
     -> ClusterClient
   {
     var command: String?
-    if case .arguments = origin { command = CurrentProcess.arguments.dropFirst().first }
+    if case .arguments(let arguments) = origin {
+      command = CurrentProcess.arguments.dropFirst().first
+      try StrayWords.refuseUnits(among: arguments)
+    }
     try StrayWords.refuse(among: configuration.addresses, of: command)
     do {
       return try ClusterClient(
@@ -34,7 +37,9 @@ struct ClientSetup: Sendable {
         logger: Logger(label: "unum") { _ in TerminalLogHandler() })
     } catch let error as StoreError {
       let source = command == nil ? Setting.Client.addressVariable : "address"
-      throw ConfigurationError(given: source, problem: error.description, remedy: "give host, host:port or a URL")
+      let isTooMany = configuration.addresses.count > ClusterClient.maximumAddresses
+      let remedy = isTooMany ? "give a few nodes of the cluster" : "give host, host:port or a URL"
+      throw ConfigurationError(given: source, problem: error.description, remedy: remedy)
     } catch let error as OpenFileLimit.TooLowError {
       throw CommandError(exitCode: .noResponse, reason: "failed", detail: "No node was asked: \(error)")
     }
@@ -52,6 +57,7 @@ struct ClientSetup: Sendable {
 
   /// Runs a command as `run` does, and turns the client's errors into a `CommandError`.
   func runCommand(_ command: (ClusterClient) async throws -> Void) async throws {
+    try await StrayWords.refuseUnknownUnit(in: CurrentProcess.arguments, of: client)
     if let warning = target.warning { Terminal.printError(warning) }
     var failure: (any Error)?
     do {
