@@ -19,8 +19,8 @@ x-limited: &limited
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Threads count as processes here. A node has fifteen or so, however many processors there are.
-  pids_limit: 64
+  # Threads count as processes here. A node has about twenty, and Swift may add one for each processor, up to 255.
+  pids_limit: 512
   # Many times what a node uses; full tables of connections and members fit in.
   mem_limit: 256m
   # A node logs a few lines every five seconds. By default, Docker keeps all of them for ever.

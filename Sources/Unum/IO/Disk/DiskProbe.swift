@@ -21,14 +21,18 @@ final class DiskProbe: Sendable {
   private let path: String
   private let errors: TransientErrors
   private let mayWrite: @Sendable () -> Bool
-  private let worker = BlockingWorker()
+  private let worker: BlockingWorker
   /// When the last probe began. The node's start counts as a probe, because it writes and syncs the store.
   private let lastStart = NIOLockedValueBox(Instant.sinceBoot)
   /// How many probes in a row have been slow.
   private let slowProbeCount = NIOLockedValueBox(0)
 
   /// - Parameter mayWrite: whether the directory is still this node's. It is called on the probe's thread.
-  init(in directory: DataDirectory, errors: TransientErrors, mayWrite: @escaping @Sendable () -> Bool) {
+  init(
+    in directory: DataDirectory, on worker: BlockingWorker, errors: TransientErrors,
+    mayWrite: @escaping @Sendable () -> Bool
+  ) {
+    self.worker = worker
     path = directory.path(of: "probe")
     self.errors = errors
     self.mayWrite = mayWrite

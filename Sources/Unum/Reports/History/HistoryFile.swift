@@ -1,11 +1,12 @@
 // Keeps the history across restarts, in the file `history` of the data directory.
 //
-// The file has the entries of `/history` as JSON, and is replaced as a whole. Saving has its own queue, because on the
+// The file has the entries of `/history` as JSON, and is replaced as a whole. Saving has its own thread, because on the
 // disk's thread it would delay clients' writes. We rejected appending: the file would still have to be rewritten now
 // and then, to keep it short.
 
 import Dispatch
 import NIOConcurrencyHelpers
+import NIOPosix
 import UnumCore
 import UnumText
 
@@ -42,7 +43,7 @@ final class HistoryFile: Sendable {
   private let disk: Disk
   private let node: String
   private let state = NIOLockedValueBox(State())
-  private let queue = DispatchQueue(label: "unum.history")
+  private let saves: DispatchGroup = DispatchGroup()
 
   /// Reads the file, and blocks meanwhile.
   init(on disk: Disk, node: String) {
@@ -72,7 +73,10 @@ final class HistoryFile: Sendable {
   func save(_ history: History, at now: Instant) {
     guard history.revision != state.withLockedValue({ $0.saved }) else { return }
     state.withLockedValue { $0.isSaving = true }
-    queue.async { [self] in
+    saves.enter()
+    disk.historyThread.submit { [self] status in
+      defer { saves.leave() }
+      guard status == .active else { return }
       let text = JSON.text(Content(cluster: disk.cluster, entries: history.entriesByAge(of: node)))
       let isSaved = disk.replace(HistoryFile.name, with: text + "\n")
       state.withLockedValue { state in
@@ -82,5 +86,5 @@ final class HistoryFile: Sendable {
   }
 
   /// Blocks until all saves have ended.
-  func wait() { queue.sync {} }
+  func wait() { saves.wait() }
 }

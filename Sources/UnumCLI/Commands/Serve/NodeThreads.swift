@@ -1,7 +1,8 @@
-// The event loops and the thread pool that the program gives its nodes. They end with the process.
+// The threads that the program gives its nodes. All begin here, and end with the process.
 //
-// NIO's shared groups have a thread for each processor. On a large machine that is more than a service may have
-// (`TasksMax`), and a process that cannot start a thread dies.
+// NIO's shared groups and Swift's own pool have a thread for each processor, which can be more than a service may have
+// (`TasksMax`). NIO then dies. Swift starts its threads on demand, and puts whoever has woken a task to sleep until it
+// can. If that is the protocol's thread, the node is declared dead.
 
 import Logging
 import NIOCore
@@ -15,6 +16,9 @@ struct NodeThreads: Sendable {
   private let httpLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   /// The threads for DNS lookups. A lookup may hang for half a minute, and several names usually hang together.
   private let lookupPool = NIOThreadPool(numberOfThreads: 8)
+  /// The executor for all of the nodes' tasks. They only wait and make reports. With one thread, a long report would
+  /// delay a signal; with many, reports would take the protocol's processor.
+  let tasks: ThreadPoolExecutor = ThreadPoolExecutor(threads: 2)
 
   init() { lookupPool.start() }
 
