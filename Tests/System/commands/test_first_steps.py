@@ -55,24 +55,23 @@ def test_a_local_cluster_serves_other_hosts_if_its_address_says_so(network, http
     client = network.host("10.0.0.2/24")
     local = network.host("10.0.0.1/24").start("local", "--nodes", 2, "--http", http, wait=False)
     until(lambda: "Ctrl-C" in local.log())
-    # The welcome comes before the nodes have met, and until then they refuse writes.
-    until(lambda: unum("health 10.0.0.1:8080", wrapper=client.nsenter).returncode == ExitStatus.SUCCESS)
 
     client.run(f"{PROGRAM} set 5 --wait all 10.0.0.1:8080")
 
     assert client.run(f"{PROGRAM} get 10.0.0.1:8081") == "5"
 
 
-def test_a_local_cluster_does_not_wait_for_members_of_an_earlier_run(host):
-    # Keep the nodes apart, so that the first one stays unready, and says what it waits for.
+@pytest.mark.parametrize("voters", [[], ["--voters", "1"]])
+def test_a_write_waits_for_the_nodes_of_a_local_cluster_to_meet(host, voters):
+    # Keep the nodes apart until the write has arrived. The first node waits for three seconds.
     host.drop("meta l4proto udp")
-    local = host.start("local", "--nodes", 2, wait=False)
+    local = host.start("local", "--nodes", 2, *voters, wait=False)
     until(lambda: "Ctrl-C" in local.log())
+    connection = local.connect().send("POST /set/5")
 
-    readiness = local.ask("GET /readyz")
+    host.clear_firewall()
 
-    # While a node waits for earlier members, it says only that it is starting.
-    assert "it has met 1 of the 2 nodes" in readiness.text
+    assert connection.response().text == "5"
 
 
 @pytest.mark.parametrize(

@@ -216,7 +216,12 @@ STARTS_WITH_TIMESTAMP = r"\d.*"
     "journal_stream, options, line_pattern",
     [
         pytest.param(STDERR_ID, "", r"<6>info .*|<5>notice .*|<4>warning .*", id="journal"),
-        pytest.param(STDERR_ID, "--log-format json", "{.*", id="JSON in the journal"),
+        pytest.param(
+            STDERR_ID,
+            "--log-format json",
+            r'<6>{.*"info".*|<5>{.*"notice".*|<4>{.*"warning".*',
+            id="JSON in the journal",
+        ),
         pytest.param(STDERR_ID, "--size x", "<3>unum: .*", id="usage error in the journal"),
         pytest.param("1:2", "", STARTS_WITH_TIMESTAMP, id="another stream"),
         pytest.param("", "", STARTS_WITH_TIMESTAMP, id="empty"),
@@ -396,3 +401,34 @@ def test_a_node_starts_no_thread_for_each_processor(start):
     singleton_threads = [name for name in thread_names if "SGLTN" in name]
     assert 0 < len(thread_names) < processors / 2
     assert singleton_threads == []
+
+
+# Refuses every new thread once the file in NO_THREADS exists, as a cgroup does at its limit.
+THREAD_LIMIT = r"""
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+int pthread_create(void *thread, const void *attributes, void *start, void *argument) {
+  if (access(getenv("NO_THREADS"), F_OK) == 0) return EAGAIN;
+  int (*create)(void *, const void *, void *, void *) = dlsym(RTLD_NEXT, "pthread_create");
+  return create(thread, attributes, start, argument);
+}
+"""
+
+
+def test_a_node_that_gets_no_more_threads_goes_on_working(start, compile_library, tmp_path):
+    refusal = tmp_path / "no-threads"
+    library = compile_library(THREAD_LIMIT)
+    node = start(DATA_DIR=tmp_path / "data", LD_PRELOAD=library, NO_THREADS=refusal).await_writable()
+    # Swift's own threads end after five idle seconds. Then any work for them needs a new one.
+    thread_count = len(node.process.wakeups_by_thread())
+    refusal.touch()
+    until(lambda: len(node.process.wakeups_by_thread()) < thread_count)
+
+    node.write(7)
+
+    until(lambda: '"text":"7"' in run(f"cat {tmp_path}/data/history || true"))
+    assert node.ask("GET /members").status == 200
+    assert node.write(8)

@@ -10,6 +10,7 @@ import ServiceLifecycle
 import SystemPackage
 import Unum
 import UnumHTTP
+import UnumText
 
 struct LocalCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -48,8 +49,10 @@ struct LocalCommand: AsyncParsableCommand {
     defer { disks?.remove() }
     let cluster = LocalCluster(
       nodes: nodes, voters: voters, disks: disks, http: http, openFiles: openFiles, logger: logger)
-    try await supervise(cluster, until: signals, logger: logger) {
-      logger.info("SIGHUP: ignored, because there is nothing to reload", metadata: ["event": "sighup"])
+    try await withTaskExecutorPreference(cluster.threads.tasks) {
+      try await supervise(cluster, until: signals, logger: logger) {
+        logger.info("SIGHUP: ignored, because there is nothing to reload", metadata: ["event": "sighup"])
+      }
     }
   }
 
@@ -67,7 +70,7 @@ struct LocalCommand: AsyncParsableCommand {
   private func voterCount(among nodes: Int) throws(ConfigurationError) -> Int {
     guard let voters else { return 0 }
     let given = OptionValue(voters, of: "--voters")
-    guard let count = Int(countText: voters), UnumNode.Configuration.voterCounts.contains(count) else {
+    guard let count = Int(countText: voters.trimmed), UnumNode.Configuration.voterCounts.contains(count) else {
       throw given.error("invalid number of voters", remedy: "give 1, 3 or 5")
     }
     guard count <= nodes else {
@@ -93,16 +96,16 @@ private struct LocalCluster: Service {
   let http: Address
   let openFiles: Int
   let logger: Logger
+  let threads: NodeThreads = NodeThreads()
 
   /// The IP address at which the nodes gossip, and at which they and this machine's clients reach each HTTP port.
   private var reachable: Address { http.isUnspecified ? Address(ipv4: 0x7F00_0001, port: 0) : http.with(port: 0) }
 
   func run() async throws {
-    let threads = NodeThreads()
     try await withThrowingTaskGroup(of: Void.self) { tasks in
       var started: [UnumServer] = []
       for index in 0..<nodes {
-        let server = makeServer(index, seed: started.first?.node.address, on: threads)
+        let server = makeServer(index, seed: started.first?.node.address)
         tasks.addTask { try await server.run() }
         do {
           try await server.node.waitUntilStarted()
@@ -121,15 +124,16 @@ private struct LocalCluster: Service {
   }
 
   /// Makes one node. All nodes join the first one and learn of each other by gossip.
-  private func makeServer(_ index: Int, seed: Address?, on threads: NodeThreads) -> UnumServer {
+  private func makeServer(_ index: Int, seed: Address?) -> UnumServer {
     let name = LocalCluster.name(index)
     let directory = index < voters ? disks?.path.appending(name).string : nil
     var node = UnumNode.Configuration(
       size: nodes, cluster: "local", name: name, bind: "\(reachable)", dataDirectory: directory)
     if let seed { node.seeds = ["\(seed)"] }
     node.advertise = reachable.host
-    // The cluster is new, so no member of an earlier run can bring a value.
-    node.tuning.firstStampTimeout = .zero
+    // The first node waits for the others as long as any node waits for its seeds, but only until it has a majority.
+    node.tuning.isNewCluster = seed == nil
+    node.tuning.firstStampTimeout = node.tuning.joinTimeout
     // This command lacks the options that a node's messages point to.
     node.nameOfSetting = { "unum serve \(Setting.of($0).flag)" }
     node.voters = (0..<voters).map(LocalCluster.name)

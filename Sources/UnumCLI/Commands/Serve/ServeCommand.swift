@@ -52,10 +52,12 @@ struct ServeCommand: AsyncParsableCommand {
   private enum Diagnostics: SettingGroup { static let settings = Setting.diagnostics }
 
   func run() async throws {
-    var configuration = try OptionSources.ofProcess(flags).resolve()
+    let options = OptionSources.ofProcess(flags)
+    var configuration = try options.resolve()
     configuration.server.openFiles = try OpenFileLimit.raiseForNode()
     let logger = makeLogger(configuration.log)
-    UnknownVariables.warn(logger, options: .ofProcess(flags))
+    try MistypedNames.check(options, dataDirectory: configuration.node.dataDirectory, logger: logger)
+    UnknownVariables.warn(logger, options: options)
     let secrets = try NodeSecrets(loadingInto: &configuration)
     let servesTLS = configuration.server.secureAddress != nil
     if !servesTLS, let directory = configuration.secrets.directory, directory.has(.certificate) {
@@ -67,17 +69,20 @@ struct ServeCommand: AsyncParsableCommand {
     let signals = await StopSignals()
     let (hangUps, hangUpContinuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     configuration.node.nameOfSetting = { Setting.of($0).fullName }
-    let server = NodeThreads().makeServer(
+    let threads = NodeThreads()
+    let server = threads.makeServer(
       nodeConfiguration: configuration.node, serverConfiguration: configuration.server, logger: logger)
     let service = ServedNode(
       server: server, drainTime: configuration.server.drainTime,
       reloaders: secrets.reloaders(for: server, logger: logger),
       hangUps: hangUps, logger: logger)
     server.node.addAlarmSource(NodeSecrets.alarmSource(for: service.reloaders))
-    try await supervise(service, until: signals, drainTime: service.drainTime, logger: logger) {
-      let action = service.reloaders.isEmpty ? "ignored, because there is nothing to reload" : "checking the files"
-      logger.info("SIGHUP: \(action)", metadata: ["event": "sighup"])
-      hangUpContinuation.yield()
+    try await withTaskExecutorPreference(threads.tasks) {
+      try await supervise(service, until: signals, drainTime: service.drainTime, logger: logger) {
+        let action = service.reloaders.isEmpty ? "ignored, because there is nothing to reload" : "checking the files"
+        logger.info("SIGHUP: \(action)", metadata: ["event": "sighup"])
+        hangUpContinuation.yield()
+      }
     }
   }
 }

@@ -243,6 +243,8 @@ package struct Settings: Equatable, Sendable {
   /// second, so a restarted node learns the value before it serves. A longer wait would delay the start of a node that
   /// really is alone.
   package var firstStampTimeout: Duration = .milliseconds(1500)
+  /// Whether no earlier run of the cluster can exist, as in `unum local`. A majority then ends the wait at once.
+  package var isNewCluster = false
   /// Whether to become ready once the timeouts above have passed, whoever is missing (`--alone`). This risks losing the
   /// value.
   package var startsAlone = false

@@ -220,6 +220,20 @@ struct ReadinessGateTests {
     #expect(fixture.node.state == .ready(.cutOff))
   }
 
+  @Test func `in a cluster that is known to be new, a write waits until a majority has met, and no longer`() {
+    var fixture = NodeFixture {
+      $0.size = 3
+      $0.isNewCluster = true
+    }
+    let early = fixture.requestSet(7) + fixture.advance(by: .seconds(1))
+    #expect(early.results.isEmpty)
+
+    let withMajority = fixture.join([Peer(2).nonAuthoritative])
+
+    #expect(withMajority.readyReports == [.synchronised])
+    #expect(fixture.node.stamp.value == 7)
+  }
+
   @Test func `a majority does not shorten the wait, and an authoritative member ends it without a majority`() {
     var fixture = Self.lookedUp { $0.size = 3 }
 
