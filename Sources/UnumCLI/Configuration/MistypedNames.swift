@@ -1,7 +1,7 @@
 // Refuses names that have quotes or a comment from an env file. A node would run under such a name, and refuse its own
 // disk once the line is corrected.
 //
-// Options are taken as they are, because a shell has read them. So any name can still be given.
+// Options are not checked, because a shell has read them. So such a name can still be given.
 
 import Logging
 import SystemPackage
@@ -13,7 +13,7 @@ enum MistypedNames {
   /// Throws for the first such variable. A node that has stored a value only warns, because its store may be bound to
   /// those names.
   static func check(_ options: OptionSources, dataDirectory: String?, logger: Logger) throws(ConfigurationError) {
-    let hasStore = dataDirectory.map { FilePath($0).appending("value").exists } ?? false
+    let hasStore = if let dataDirectory { FilePath(dataDirectory).appending("value").exists } else { false }
     for setting in settings where options.flags[setting.name] == nil {
       guard let value = options.given(setting), let mistake = mistake(in: value, of: setting) else { continue }
       let error = value.error("the name \(mistake)", remedy: remedy(for: value, of: setting, hasStore: hasStore))

@@ -91,8 +91,12 @@ final class EndpointResolver: Sendable {
   func refresh(afterTrouble: Bool) {
     let maximumAge = afterTrouble ? Self.minimumLookupInterval : Self.resultLifetime
     let now = Instant.now
+    func isDue(idleSince lastEnd: Instant?) -> Bool {
+      guard let lastEnd else { return true }
+      return now - lastEnd >= maximumAge
+    }
     let dueNames = state.withLockedValue { state in
-      let due = state.idleNames.prefix { $0.since.map { now - $0 >= maximumAge } ?? true }.map(\.name)
+      let due = state.idleNames.prefix { isDue(idleSince: $0.since) }.map(\.name)
       guard !due.isEmpty else { return due }
       state.idleNames.removeFirst(due.count)
       state.openLookups[now, default: []].formUnion(due)

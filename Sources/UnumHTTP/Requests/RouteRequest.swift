@@ -142,8 +142,9 @@ final class RouteRequest: Sendable {
   /// of a timed one. So would the same in JSON. Other bodies, such as those of webhooks, are allowed.
   private func refuseParametersInBody() throws(RouteError) {
     guard let bytes = body?.readableBytesView else { return }
-    let formField = FormBody.fieldNames(in: bytes, fields: fields).first { specification.parameters.contains($0) }
-    guard let name = formField ?? (isWrite ? JSONBody.writeParameter(in: bytes) : nil) else { return }
+    var name = FormBody.fieldNames(in: bytes, fields: fields).first { specification.parameters.contains($0) }
+    if name == nil, isWrite { name = JSONBody.writeParameter(in: bytes) }
+    guard let name else { return }
     throw .badRequest("\(name)= belongs in the query, after a ? in the address, and not in the body")
   }
 
