@@ -148,5 +148,12 @@ struct TargetTests {
     #expect(throws: ConfigurationError.self) { try own.addresses() }
     #expect(other.warning == nil)
     #expect(besideMainFile.warning != nil)
+    #expect(try besideMainFile.addresses() == ["127.0.0.1"])
+  }
+
+  @Test func `beside an unreadable main file, the default port is not asked for just any cluster`() throws {
+    let target = try Situation(files: ["unum": nil]).target()
+
+    #expect(throws: ConfigurationError.self) { try target.addresses() }
   }
 }

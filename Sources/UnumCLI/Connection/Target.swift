@@ -85,6 +85,8 @@ struct Target: Sendable {
     case .node(let node): return ["\(try node.address())"]
     case .defaultPort:
       if let error = mainUnit?.contentError { throw error }
+      // Another cluster may have the default port, and would serve any request that names no cluster.
+      if cluster == nil, let error = mainUnit?.readError { throw error }
       return ["127.0.0.1"]
     }
   }

@@ -158,6 +158,16 @@ def test_an_invalid_or_unreadable_config_file_is_named_and_affects_only_its_clus
     assert "may not use /etc/default/unum" in unum_on(host, "get --cluster other", AS_NOBODY).stderr
 
 
+def test_an_unreadable_main_file_lets_no_bare_write_reach_another_cluster(host):
+    trial = host.start("--cluster", "trial")
+    host.run("install -m 600 /dev/null /etc/default/unum")
+
+    write = unum_on(host, "set 1", AS_NOBODY)
+
+    assert "may not use /etc/default/unum" in assert_fails(write, ExitStatus.USAGE)
+    assert trial.value() == "42"
+
+
 # Tokens
 
 
