@@ -4,8 +4,10 @@ import NIOConcurrencyHelpers
 /// Collects log lines.
 package final class Log: Sendable {
   private let lines = NIOLockedValueBox([String]())
+  private let observe: @Sendable (String) -> Void
 
-  package init() {}
+  /// - Parameter observe: is called with each line, on the thread that logs it.
+  package init(observe: @escaping @Sendable (String) -> Void = { _ in }) { self.observe = observe }
 
   package var all: [String] { lines.withLockedValue { $0 } }
 
@@ -32,6 +34,7 @@ package final class Log: Sendable {
 
     func log(event: LogEvent) {
       log.lines.withLockedValue { $0.append("\(event.level) \(event.message)") }
+      log.observe("\(event.message)")
     }
   }
 }

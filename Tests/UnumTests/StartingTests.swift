@@ -91,6 +91,31 @@ import UnumCore
     #expect(time > .milliseconds(900), "no value comes, so the wait takes its whole second")
   }
 
+  // The line "Ready" is logged as early as any other thread can see the value.
+  @Test func `a node that shows its value also shows its timer, its address and its history`() async throws {
+    let before = try await TestNode.start { $0.dataDirectory = self.directory }
+    let timed = try await before.node.set(1, for: .seconds(86_400)).stamp
+    try await before.stop()
+    var configuration = UnumNode.Configuration.test()
+    configuration.dataDirectory = directory
+    let observed = Collected<UnumNode>()
+    let log = Log { line in
+      guard line.hasPrefix("Ready"), let node = observed.all.first else { return }
+      #expect(node.current == timed)
+      #expect(node.timeLeft(of: timed) != nil)
+      #expect(node.address != nil)
+      #expect(node.history.last?.stamp == timed)
+    }
+    let node = UnumNode(configuration: configuration, eventLoopGroup: Loopback.group, logger: log.logger)
+    observed.add(node)
+
+    let running = Task { try await node.run() }
+
+    try await eventually("the node is ready") { log.contains("Ready") }
+    running.cancel()
+    try await running.value
+  }
+
   // MARK: No value, and a silent seed
 
   @Test func `a new node has no value while its seed is silent, and says why`() async throws {

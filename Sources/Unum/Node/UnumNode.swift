@@ -27,10 +27,8 @@ public final class UnumNode: Service {
     case new
     /// The node opens its disk and socket. Can move to: open, failed.
     case opening
-    /// The node has its socket. Can move to: running, failed.
+    /// The node has its socket. Can move to: failed, unless it has begun to join.
     case open(Agent)
-    /// The node has begun to join, and stays in this phase after its stop.
-    case running(Agent)
     case failed(any Error)
   }
 
@@ -108,10 +106,9 @@ public final class UnumNode: Service {
   package func begin(http: Address?, openFiles: Int) {
     guard let agent = openAgent else { return }
     agent.begin(http: http, openFiles: openFiles, watches: appliedStamps)
-    phase.withLockedValue { $0 = .running(agent) }
+    // Wake the tasks that wait for the start. The first event may have changed nothing that is published.
+    published.change(.readiness) { $0.hasBegun = true }
     watchesChanged()
-    // Wake the tasks that wait for the start.
-    published.change(.readiness)
     published.change(.members) { $0.memberChanges += 1 }
   }
 
@@ -119,20 +116,13 @@ public final class UnumNode: Service {
   package func beginDraining(for time: Duration) async { await openAgent?.beginDraining(for: time) }
 
   /// The agent, once it has begun.
-  var agent: Agent? {
-    phase.withLockedValue { phase in
-      guard case .running(let agent) = phase else { return nil }
-      return agent
-    }
-  }
+  var agent: Agent? { hasBegun ? openAgent : nil }
 
-  /// The agent, once it has its socket.
-  private var openAgent: Agent? {
+  /// The agent, once it has its socket. It refuses requests itself until it has begun.
+  var openAgent: Agent? {
     phase.withLockedValue { phase in
-      switch phase {
-      case .open(let agent), .running(let agent): agent
-      case .new, .opening, .failed: nil
-      }
+      guard case .open(let agent) = phase else { return nil }
+      return agent
     }
   }
 }
@@ -208,7 +198,7 @@ extension UnumNode {
 extension UnumNode {
   /// Returns once the node has its sockets, and so an ``address``.
   /// - Throws: what ``run()`` throws, ``StoppedError``, or `CancellationError`.
-  public func waitUntilStarted() async throws { try await wait { agent != nil } }
+  public func waitUntilStarted() async throws { try await wait { hasBegun } }
 
   /// Returns once the node is `ready` or `cutOff`. That takes milliseconds in a running cluster, three seconds if no
   /// seed responds, and 1.5 seconds without seeds, unless the size is 1. A node without a value waits until it has met
@@ -252,7 +242,7 @@ extension UnumNode {
 // MARK: For the HTTP interface
 
 extension UnumNode {
-  package var hasBegun: Bool { agent != nil }
+  package var hasBegun: Bool { published.hasBegun }
 
   package var state: NodeState { published.node }
 

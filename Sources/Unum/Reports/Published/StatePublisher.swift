@@ -47,6 +47,7 @@ final class StatePublisher: Sendable {
   var stamp: Stamp { state.withLockedValue { $0.published.stamp } }
   var current: Stamp? { state.withLockedValue { $0.published.current } }
   var node: NodeState { state.withLockedValue { $0.published.node } }
+  var hasBegun: Bool { state.withLockedValue { $0.published.hasBegun } }
   var memberChanges: UInt64 { state.withLockedValue { $0.published.memberChanges } }
   var alarms: [Alarm] { state.withLockedValue { $0.published.alarms } }
   var statusRound: UInt64 { state.withLockedValue { $0.published.statusRound } }
