@@ -91,7 +91,7 @@ import UnumCore
     #expect(time > .milliseconds(900), "no value comes, so the wait takes its whole second")
   }
 
-  // The line "Ready" is logged as early as any other thread can see the value.
+  // The line "Ready" is logged in the middle of the start, when other threads can already see the value.
   @Test func `a node that shows its value also shows its timer, its address and its history`() async throws {
     let before = try await TestNode.start { $0.dataDirectory = self.directory }
     let timed = try await before.node.set(1, for: .seconds(86_400)).stamp

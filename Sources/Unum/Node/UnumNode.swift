@@ -175,7 +175,7 @@ extension UnumNode {
 
 extension UnumNode {
   /// A snapshot of the node's state; nil before its start. It takes time in proportion to the members.
-  var snapshot: StatusSnapshot? { openAgent?.status() }
+  var snapshot: StatusSnapshot? { agent?.status() }
 
   /// The node's own standing faults, at most about a second old. They change nothing about ``readiness``.
   public var alarms: [Alarm] { published.alarms }

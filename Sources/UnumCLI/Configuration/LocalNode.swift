@@ -91,15 +91,12 @@ struct LocalNode: Sendable {
     return isConfiguredUnit ? cluster : explicitCluster
   }
 
-  /// `problem`, as the error of a command that needs this file.
-  var readError: ConfigurationError? {
-    guard let path, let problem else { return nil }
-    return ConfigurationError(given: path, problem: problem.cause, remedy: "give the node's address instead")
-  }
-
   func address() throws -> Address {
     guard let path else { return try options.localHTTPAddress() }
-    if let error = contentError ?? readError { throw error }
+    if let contentError { throw contentError }
+    if let problem {
+      throw ConfigurationError(given: path, problem: problem.cause, remedy: "give the node's address instead")
+    }
     do {
       return try options.localHTTPAddress()
     } catch var error as ConfigurationError {

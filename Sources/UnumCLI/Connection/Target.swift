@@ -86,7 +86,10 @@ struct Target: Sendable {
     case .defaultPort:
       if let error = mainUnit?.contentError { throw error }
       // Another cluster may have the default port, and would serve any request that names no cluster.
-      if cluster == nil, let error = mainUnit?.readError { throw error }
+      if cluster == nil, let problem = mainUnit?.problem {
+        throw ConfigurationError(
+          given: LocalNode.directory, problem: problem.cause, remedy: "add --cluster with the name of your cluster")
+      }
       return ["127.0.0.1"]
     }
   }

@@ -3,8 +3,8 @@
 public struct Reading: Equatable, Sendable {
   /// The node's stamp. Its `timer` has the whole duration, and the value that follows.
   public var stamp: Stamp
-  /// How long the timer had left when the node responded; nil without a timer. It is zero if the timer has expired,
-  /// and the voters have not yet agreed on the value that follows.
+  /// How long the timer had left when the node responded; nil without a timer, or if the node had a later stamp by
+  /// then. It is zero if the timer has expired, and the voters have not yet agreed on the value that follows.
   public var timeLeft: Duration?
   /// The state of the node that responded; nil if it is not known. Unless it is `ready`, the stamp of a plain read may
   /// be stale. It is not encoded.

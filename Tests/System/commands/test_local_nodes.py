@@ -164,7 +164,9 @@ def test_an_unreadable_main_file_lets_no_bare_write_reach_another_cluster(host):
 
     write = unum_on(host, "set 1", AS_NOBODY)
 
-    assert "may not use /etc/default/unum" in assert_fails(write, ExitStatus.USAGE)
+    error = assert_fails(write, ExitStatus.USAGE)
+    assert "may not use /etc/default/unum" in error
+    assert "add --cluster" in error
     assert trial.value() == "42"
 
 
