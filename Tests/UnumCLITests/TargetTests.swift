@@ -31,7 +31,7 @@ struct TargetTests {
         }
       }
       return Target(
-        command.addresses, flags: command.options.trust, environment: environment, unitFiles: unitFiles,
+        command.addresses, flags: command.trust, environment: environment, unitFiles: unitFiles,
         learntCluster: learntCluster)
     }
   }

@@ -4,10 +4,10 @@ import ArgumentParser
 import UnumClient
 import UnumText
 
-/// The options of `get`, `set`, `add`, `watch` and `members`.
+/// The options of `get`, `set`, `add`, `watch` and `members`. `TrustOptions` stands beside this group, and not in it:
+/// in a debug build, each level of groups quadruples ArgumentParser's checks.
 struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON.") var json = false
-  @OptionGroup var trust: TrustOptions
 
   /// The part of the help that all client commands share.
   static let commonHelp = """

@@ -16,6 +16,7 @@ struct GetCommand: AsyncParsableCommand {
   @Flag(help: "Print the stamp, <generation>.<value>, for use with --if or --initial.") var etag = false
   @Flag var notation: BitNotation?
   @OptionGroup var options: ClientOptions
+  @OptionGroup var trust: TrustOptions
 
   func run() async throws {
     try options.refuseJSON(withETag: etag)
@@ -30,7 +31,7 @@ struct GetCommand: AsyncParsableCommand {
         given: "--timeout \(timeout)", problem: "applies only to a linearizable read", remedy: "add --linearizable")
     }
     let time = try timeout.map { try OptionValue($0, of: "--timeout").time(in: WaitTime.consensusTimeoutRange) }
-    try await options.trust.withClient(addresses) { client in
+    try await trust.withClient(addresses) { client in
       let reading =
         if linearizable {
           try await client.readLinearizableWithTimeLeft(timeout: time)

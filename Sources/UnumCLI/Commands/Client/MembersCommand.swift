@@ -12,9 +12,10 @@ struct MembersCommand: AsyncParsableCommand {
   var addresses: [String] = []
   @Flag(help: "Include members that are dead or have left, even in a long table.") var all = false
   @OptionGroup var options: ClientOptions
+  @OptionGroup var trust: TrustOptions
 
   func run() async throws {
-    try await options.trust.withClient(addresses) { client in
+    try await trust.withClient(addresses) { client in
       let list = try await client.members(as: options.json ? .json : .text, showsAll: all)
       try Terminal.printResult(list)
     }

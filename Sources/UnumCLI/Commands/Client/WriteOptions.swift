@@ -22,6 +22,7 @@ struct WriteOptions: ParsableArguments {
   var timeout: String?
   @Flag(help: "Print the new stamp, <generation>.<value>, for use with --if.") var etag = false
   @OptionGroup var options: ClientOptions
+  @OptionGroup var trust: TrustOptions
 
   static func value(_ word: String, example: String) throws(ConfigurationError) -> Int64 {
     guard let value = Int64(valueText: word) else {
@@ -38,7 +39,7 @@ struct WriteOptions: ParsableArguments {
     try options.refuseJSON(withETag: etag)
     let write = try Write(
       change, ifCurrent: parsedCondition(), waitFor: parsedGoal(), timeout: parsedTimeout(), isForced: isForced)
-    let target = Target(Array(words.dropFirst()), flags: options.trust)
+    let target = Target(Array(words.dropFirst()), flags: trust)
     try target.requireOneCluster()
     try await ClientSetup(target).runCommand { client in
       let (result, state) = try await send(write, with: client)

@@ -29,6 +29,7 @@ struct WatchCommand: AsyncParsableCommand {
   @Option(help: "The name of this watch, for a node's --expect-watch.", completion: .nothing)
   var name: String?
   @OptionGroup var options: ClientOptions
+  @OptionGroup var trust: TrustOptions
   @Option(
     help: ArgumentHelp("Keep the value in this file, replaced atomically.", valueName: "file"), completion: .file())
   var file: String?
@@ -57,14 +58,14 @@ struct WatchCommand: AsyncParsableCommand {
     try Self.refuseSeparator()
     // Check only the options here. Secret files and the local node may still be missing, and appear a moment later.
     let clientVariables = CurrentProcess.variables.filter { Setting.Client.variables.contains($0.key) }
-    let givenTarget = Target(addresses, flags: options.trust, environment: clientVariables, unitFiles: [])
+    let givenTarget = Target(addresses, flags: trust, environment: clientVariables, unitFiles: [])
     let client = try ClientSetup(givenTarget, loadsSecrets: false).client
     try givenTarget.checkFileOptions(for: client)
     let supervisor = Supervisor(on: client.loop)
     let command = try makeRunner(under: supervisor)
     let file = try file.map(ValueFile.init)
     if command == nil, file == nil {
-      let setup = try ClientSetup(Target(addresses, flags: options.trust))
+      let setup = try ClientSetup(Target(addresses, flags: trust))
       return try await setup.runCommand { _ in try await printValues(of: setup, bit: bit) }
     }
     guard !options.json else {
@@ -163,7 +164,7 @@ struct WatchCommand: AsyncParsableCommand {
     bit: Int?, keeping file: ValueFile?, running command: ExecRunner?, under supervisor: Supervisor
   ) async throws {
     let applier = ValueApplier(bit: bit, file: file, command: command)
-    let watch = PersistentWatch(addresses, name: name, trust: options.trust, reporting: applier.appliedStamp)
+    let watch = PersistentWatch(addresses, name: name, trust: trust, reporting: applier.appliedStamp)
     let health = WatchHealth(watch: watch, file: file, command: command)
     var trapped: [UnixSignal] = [.sigterm, .sigint, .sigquit]
     if !CurrentProcess.ignoresHangUps { trapped.append(.sighup) }
