@@ -30,7 +30,7 @@ LONG_POLL = "GET /get?after=99.9&wait=300s"
 # What a member posts. The stamp is that of a new node, so it changes nothing.
 NOTIFY = "POST /notify/42/0"
 UNFINISHED_HEAD = b"GET /get HTTP/1.1\r\n"
-LARGEST_REQUEST = request(EVALUATE_FLAG, body=" " * 65_536)
+LARGEST_REQUEST = request(EVALUATE_FLAG, body="{" + " " * 65_534 + "}")
 # How many of the largest bodies a node buffers at most. See `HTTPLimits`.
 MAXIMUM_BUFFERED_BODIES = 256
 
