@@ -118,7 +118,7 @@ public final class UnumNode: Service {
   /// The agent, once it has begun.
   var agent: Agent? { hasBegun ? openAgent : nil }
 
-  /// The agent, once it has its socket. It refuses requests itself until it has begun.
+  /// The agent, once it has its socket. It refuses the requests that come before `begin`.
   var openAgent: Agent? {
     phase.withLockedValue { phase in
       guard case .open(let agent) = phase else { return nil }

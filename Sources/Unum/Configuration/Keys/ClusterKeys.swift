@@ -28,7 +28,7 @@ public struct ClusterKeys: Sendable {
         throw SecretError(problem: "line \(number) is not a single word", remedy: remedy)
       }
       if let named = EncryptionMode(rawValue: words[0]) {
-        guard named == namedMode ?? named else {
+        if let namedMode, namedMode != named {
           throw SecretError(problem: "line \(number) names a second mode", remedy: "keep only one of the two")
         }
         namedMode = named
