@@ -27,6 +27,14 @@ struct EnvironmentFileTests {
     #expect(EnvironmentFile.variables(in: text).isEmpty)
   }
 
+  @Test(arguments: [
+    ("\u{FEFF}A=b", true), ("A=b\n\u{FEFF}C=d", true), ("\u{FEFF}#A=b\nC=d", false), ("\u{FEFF}\r\nA=b", false),
+    ("A=b", false),
+  ])
+  func `a byte order mark spoils only an assignment`(text: String, isSpoiled: Bool) {
+    #expect(EnvironmentFile.isSpoiledByByteOrderMark(text) == isSpoiled)
+  }
+
   @Test func `a line within quotes is no assignment`() {
     #expect(EnvironmentFile.variables(in: "A=\"b\nC=d\"") == ["A": "b\nC=d"])
   }

@@ -24,6 +24,11 @@ struct EnvironmentFile {
     return variables
   }
 
+  /// Whether the text would set other variables without its byte order marks. A mark before a comment does no harm.
+  static func isSpoiledByByteOrderMark(_ text: String) -> Bool {
+    variables(in: text) != variables(in: text.filter { $0 != "\u{FEFF}" })
+  }
+
   private static func isValid(name: String) -> Bool {
     guard name.first?.isNumber == false else { return false }
     return name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }

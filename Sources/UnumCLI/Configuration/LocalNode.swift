@@ -39,6 +39,11 @@ struct LocalNode: Sendable {
     guard let text = TextFile.text(from: bytes) else {
       throw ConfigurationError(given: path, problem: TextFile.problem, remedy: TextFile.remedy)
     }
+    guard !EnvironmentFile.isSpoiledByByteOrderMark(text) else {
+      throw ConfigurationError(
+        given: path, problem: "has a byte order mark that makes systemd misread a line",
+        remedy: "save it without that mark")
+    }
     return text
   }
 

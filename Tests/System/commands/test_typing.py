@@ -144,6 +144,16 @@ def test_a_units_file_in_another_encoding_is_refused_and_the_default_port_gets_n
     assert other.value() == "42"
 
 
+def test_a_units_file_whose_mark_hides_its_port_is_refused_and_the_default_port_gets_no_write(host):
+    other = host.start("--size", 1).await_writable()
+    host.run(f"echo '{MARK}HTTP_ADDR=:8090' > /etc/default/unum")
+
+    result = unum("set 7", wrapper=host.nsenter)
+
+    assert "/etc/default/unum: has a byte order mark" in assert_fails(result, ExitStatus.USAGE)
+    assert other.value() == "42"
+
+
 @pytest.mark.parametrize(
     "save",
     [
