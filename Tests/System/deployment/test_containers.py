@@ -219,7 +219,7 @@ def compose():
 
 def assert_has_limits(container):
     limits = inspect(container)["HostConfig"]
-    assert limits["PidsLimit"] == 64
+    assert limits["PidsLimit"] == 512
     assert limits["Memory"] == 256 * MIB
     assert limits["LogConfig"]["Config"] == {"max-file": "3", "max-size": "10m"}
 
