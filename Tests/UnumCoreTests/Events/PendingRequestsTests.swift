@@ -22,12 +22,13 @@ struct PendingRequestsTests {
 
   /// A `.copy` ping asks whether a member holds a write. A node sends thousands a second while clients wait for copies,
   /// and they must not evict its probes.
-  @Test func `an acknowledged ping for a copy takes no room`() {
+  @Test(arguments: [PendingRequests.Purpose.copy, .status])
+  func `an acknowledged ping for a client takes no room`(purpose: PendingRequests.Purpose) {
     var pending = PendingRequests(key: SecretKey(low: 1, high: 2))
     let probe = pending.addRequest(to: Peer(1).address, for: .probe, at: start)
 
     for number: Int64 in 0..<10_000 {
-      let nonce = pending.addRequest(to: Peer(2).address, for: .copy, at: Instant(microseconds: 250 * number))
+      let nonce = pending.addRequest(to: Peer(2).address, for: purpose, at: Instant(microseconds: 250 * number))
       // The network may bring the response twice.
       let isFirstAccepted = pending.recordResponse(nonce)
       let isDuplicateAccepted = pending.recordResponse(nonce)

@@ -30,6 +30,9 @@ struct PendingRequests: Sendable {
     case farewell
     /// The pull with this number (see `AntiEntropy`).
     case pull(UInt64)
+
+    /// Whether clients cause such requests, and so may cause very many.
+    var isForClients: Bool { self == .copy || self == .status }
   }
 
   struct Request: Sendable {
@@ -52,12 +55,12 @@ struct PendingRequests: Sendable {
   /// Records a request and returns its nonce.
   mutating func addRequest(to target: Address, for purpose: Purpose, at now: Instant) -> UInt64 {
     forget(before: now - PendingRequests.retention)
-    // While clients wait for copies, we send thousands of `copy` pings a second. Forget the acknowledged ones early, or
+    // While clients wait for copies or a status, we send thousands of pings a second. Forget the acknowledged ones early, or
     // they would push the probes' requests out of the list.
     let isNearlyFull = list.count >= PendingRequests.capacity * 3 / 4
-    if purpose == .copy, isNearlyFull {
+    if purpose.isForClients, isNearlyFull {
       list.removeAll { request in
-        guard request.purpose == .copy, request.hasResponse else { return false }
+        guard request.purpose.isForClients, request.hasResponse else { return false }
         return now - request.sentAt > PendingRequests.duplicateWindow
       }
     }
@@ -143,7 +146,7 @@ struct PendingRequests: Sendable {
   /// How long we remember a request. This covers a probe at the worst local health, or one at the longest round trip,
   /// though not both at once.
   static let retention: Duration = .seconds(5)
-  /// How long an acknowledged `copy` request is kept under load, so that a duplicated ack is not counted as dropped.
+  /// How long an acknowledged ping for clients is kept under load, so that a duplicated ack is not counted as dropped.
   private static let duplicateWindow: Duration = .milliseconds(100)
   /// The most requests that we remember; the oldest go first. Each second, a node sends a few dozen, plus ten for each
   /// suspect. So there is room for the pings to 80 suspects during `retention`, or for a burst to hundreds of members.

@@ -3,6 +3,9 @@
 // Ordinary traffic is too rare for that: among sixty members, we probe each only every 24 s. So a *round* pings every
 // member whose last reply is old or lacks our stamp. Clients share rounds, and the node keeps nothing for each client.
 //
+// Pings go out in batches of up to 64, which the rate limit of `CopyWaits` allows without acks. The last ack of a batch
+// starts the next one, or ends the round.
+//
 // Rejected: asking each member over HTTP, which fails behind a port mapping and sends API tokens to every member.
 
 struct StatusPoller: Sendable {
@@ -51,6 +54,8 @@ struct StatusPoller: Sendable {
     /// The next entry of this pass.
     var cursor = 0
     var passes = 1
+    /// How many pings of this pass have no ack yet.
+    var unansweredCount: Int = 0
 
     func isComplete(_ context: Context) -> Bool { !entries.contains { awaits($0, context) } }
 
@@ -68,6 +73,8 @@ struct StatusPoller: Sendable {
   private(set) var wantedRound: UInt64 = 0
   private(set) var deadline = Instant.distantFuture
   private var nextPassAt = Instant.distantFuture
+  private var budget: TokenBucket = TokenBucket(
+    perSecond: StatusPoller.pingRate, burst: StatusPoller.pingBurst, at: Instant(microseconds: 0))
 
   /// A member's reply in the last finished round; nil if it was silent, or became active later.
   func reply(of member: Address) -> Reply? {
@@ -94,8 +101,10 @@ struct StatusPoller: Sendable {
   }
 
   /// Takes a member's ack. A member that has yet to verify us withholds some facts, and is asked again.
-  mutating func ackReceived(_ message: Message, sentAt: Instant) {
+  mutating func ackReceived(_ message: Message, sentAt: Instant, at now: Instant) {
     guard let index = round?.entries.index(of: message.sender.address) else { return }
+    round?.unansweredCount -= 1
+    if round?.unansweredCount == 0 { deadline = now }
     guard let alarms = message.alarms, !message.withholdsStamp else { return }
     // Acks may be reordered, so keep the reply to the latest ping.
     if let existing = round?.entries[index].reply, existing.sentAt > sentAt { return }
@@ -105,7 +114,7 @@ struct StatusPoller: Sendable {
   }
 
   /// Begins, continues or finishes a round.
-  /// - Parameter takePingToken: takes a token from the rate limit; false if there is none.
+  /// - Parameter takePingToken: takes a token from the rate limit for unacknowledged pings; false if there is none.
   mutating func advance(
     _ stamp: Stamp, ownWatches: WatchProgress, _ context: Context, takePingToken: () -> Bool, into outbox: inout Outbox
   ) {
@@ -114,6 +123,7 @@ struct StatusPoller: Sendable {
     if isPassComplete, nextPassAt <= context.time {
       round.cursor = 0
       round.passes += 1
+      round.unansweredCount = 0
       // A pass that waits only for our own watches sends no ping, and takes its time all the same.
       nextPassAt = context.time + StatusPoller.passInterval(context)
     }
@@ -157,9 +167,11 @@ struct StatusPoller: Sendable {
   ) {
     for entry in round.entries[round.cursor...] {
       if round.awaits(entry, context) {
-        guard takePingToken() else { return }
+        guard budget.take(at: context.time) else { return }
+        guard takePingToken() else { return budget.giveBack(at: context.time) }
         if outbox.allowPing(to: entry.address, context) {
           outbox.ask(.ping(target: entry.address), entry.address, for: .status)
+          round.unansweredCount += 1
         }
         nextPassAt = context.time + StatusPoller.passInterval(context)
       }
@@ -173,14 +185,18 @@ struct StatusPoller: Sendable {
     max(Outbox.presumedPingInterval, .microseconds(context.members.roundTrip.bound))
   }
 
+  /// The rate limit for all pings, however often clients ask. With their acks, they cost a hundredth of a core.
+  private static let pingRate: Int = 400
+  /// The pings that a status may send without that limit. A larger burst would crowd `PendingRequests`.
+  private static let pingBurst: Int = 512
   /// How many times a silent member is asked. At 20 % loss each way, one member in 460 misses that many pings.
   private static let maximumPasses = 6
   /// How much each member adds to a round's timeout: the time of two pings at the rate limit. A round needs a timeout
-  /// because `CopyWaits` shares that limit, and may leave no pings for us.
+  /// because `CopyWaits` may leave no pings for us.
   private static let timePerMember: Duration = .milliseconds(5)
   /// How long a reply serves later rounds, so that a client that asks in a loop costs a member one ping a second.
   private static let replyLifetime: Duration = .seconds(1)
-  /// How often a round sends pings and checks whether it is complete. A check after each ack would take quadratic time.
+  /// How often a round goes on if acks or tokens are missing. A check after each ack would take quadratic time.
   private static let tick: Duration = .milliseconds(10)
 }
 

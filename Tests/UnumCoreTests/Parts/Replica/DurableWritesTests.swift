@@ -170,6 +170,21 @@ struct DurableWritesTests {
     #expect(afterNotify.sent.contains { $0.message.stamp == Stamp(generation: 3, value: 9) })
   }
 
+  @Test func `a retracted stamp on the disk is no copy of a later write`() {
+    var fixture = nodeWithDisk()
+    let century = UInt64(Duration.seconds(100 * 365 * 86_400).microseconds)
+    fixture.wallAtStart += century
+    fixture.receiveNotify(Stamp(generation: first + century, value: 1))
+    _ = fixture.handle(.stored)
+
+    fixture.wallAtStart -= century
+    let afterRetraction = fixture.handle(.timePassed)
+    fixture.receiveGossip(Stamp(generation: first, value: 0), age: .known(.zero), .stored)
+
+    #expect(afterRetraction.stampsToStore == [.initial], "the stamp that the members hold")
+    #expect(fixture.ack?.sender.durability == .storing)
+  }
+
   @Test func `a disk that is always busy does not count as hanging`() {
     var fixture = nodeWithDisk()
     _ = fixture.handle(.setRequested(5, RequestID(1)))

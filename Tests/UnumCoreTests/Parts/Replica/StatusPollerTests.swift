@@ -87,18 +87,25 @@ struct StatusPollerTests {
     #expect(effects.pinged == [Peer(1).address])
   }
 
-  @Test func `a round pings 64 members at once, and then 400 a second`() {
+  @Test func `a round pings 64 members at once, and then 400 a second if they are silent`() {
     var fixture = Self.withoutProbes(peers: 500)
+    fixture.responding = []
 
     var effects = fixture.handle(.statusRequested)
     #expect(effects.pinged.count == 64)
 
     effects = fixture.advance(by: .seconds(1))
     #expect(effects.pinged.count == 400)
+  }
 
-    let rest = fixture.advance(by: .milliseconds(100))
-    #expect(rest.pinged.count == 36, "the rest of the 500")
-    #expect(rest.finishedRounds == [1])
+  @Test(arguments: [(peers: 2, batches: 1), (peers: 64, batches: 1), (peers: 65, batches: 2), (peers: 500, batches: 8)])
+  func `the last ack of a batch starts the next one, or ends the round`(peers: Int, batches: Int) {
+    var fixture = Self.withoutProbes(peers: peers)
+
+    let effects = fixture.requestStatus(thenWait: NodeFixture.roundTrip * batches)
+
+    #expect(effects.pinged.count == peers)
+    #expect(effects.finishedRounds == [1])
   }
 
   @Test func `the rate limit also holds if each request follows a write`() {
@@ -110,7 +117,7 @@ struct StatusPollerTests {
       effects += fixture.requestStatus()
     }
 
-    #expect((400...464).contains(effects.pinged.count), "400 pings in this second, plus a burst of up to 64")
+    #expect((848...912).contains(effects.pinged.count), "400 pings in this second, plus a burst of 512")
   }
 
   @Test func `a waiting write gets its pings during a round, which ends all the same`() {
@@ -221,17 +228,19 @@ struct StatusPollerTests {
   }
 
   @Test func `a late reply to an earlier ping does not hide an alarm`() throws {
-    var fixture = Self.withoutProbes(peers: 1)
-    var peer = fixture.responding.removeLast()
+    var fixture = Self.withoutProbes(peers: 2)
+    var peer = fixture.responding[0]
+    // Peer 2 stays silent, which keeps the round open.
+    fixture.responding = []
 
-    let pings = fixture.requestStatus(thenWait: .milliseconds(255)).sent(.ping)
+    let pings = fixture.requestStatus(thenWait: .milliseconds(255)).sent(.ping, to: peer.address)
     try #require(pings.count == 2)
 
     peer.alarms = Self.cutOff
     fixture.receive(.ack, from: peer, nonce: pings[1].message.nonce)
     peer.alarms = []
     fixture.receive(.ack, from: peer, nonce: pings[0].message.nonce)
-    let effects = fixture.advance(by: .milliseconds(10))
+    let effects = fixture.advance(by: .seconds(2))
     #expect(effects.finishedRounds == [1])
     #expect(fixture.polledMembers[1].alarms == ["cut_off"])
   }
