@@ -160,6 +160,12 @@ class Node(Client):
     def log(self) -> str:
         return self.process.output()
 
+    def loaded_generation(self) -> int:
+        """The generation that the node loaded from its disk at start-up, or 0 if the disk had no value."""
+        pattern = r"Data: \S+ has (no value yet|-?\d+ of generation (?P<generation>\d+))"
+        line = until(lambda: re.search(pattern, self.log()))
+        return int(line["generation"] or 0)
+
     def is_running(self) -> bool:
         return not self.process.has_exited()
 

@@ -27,12 +27,14 @@ OTHER_USER = 54321
 # The file `value` holds two copies of the record. This is `DiskFormat.copyDistance`.
 SECOND_COPY_OFFSET = 65_536
 
-# A library that imitates a network file system: `fstat` fails with ESTALE on an open file that has been unlinked.
+# A library that imitates a network file system: the status of an open file that has been unlinked is ESTALE.
 STALE_FSTAT_SOURCE = """
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 int fstat(int file, struct stat *status) {
   if (fstatat(file, "", status, AT_EMPTY_PATH) != 0) return -1;
@@ -41,6 +43,12 @@ int fstat(int file, struct stat *status) {
     return -1;
   }
   return 0;
+}
+
+int statx(int file, const char *path, int flags, unsigned mask, struct statx *status) {
+  struct stat ignored;
+  if (path[0] == 0 && fstat(file, &ignored) != 0) return -1;
+  return syscall(SYS_statx, file, path, flags, mask, status);
 }
 """
 
@@ -58,12 +66,6 @@ def value_file(data):
 @pytest.fixture
 def host(network):
     return network.host("10.0.0.1/24")
-
-
-def loaded_generation(node):
-    """The generation that the node loaded from its disk at start-up, or 0 if the disk had no value."""
-    line = until(lambda: re.search(r"Data: \S+ has (no value yet|-?\d+ of generation (?P<generation>\d+))", node.log()))
-    return int(line["generation"] or 0)
 
 
 def failing_call(call, error, when, paths):
@@ -128,7 +130,7 @@ def test_a_node_killed_during_writes_keeps_every_acknowledged_write(network):
     for _ in range(150):
         acknowledged = kill_during_writes(node)
         node.start()
-        assert loaded_generation(node) >= acknowledged
+        assert node.loaded_generation() >= acknowledged
 
 
 def test_both_copies_of_a_record_are_written_before_the_sync(start, data, value_file):
@@ -181,7 +183,7 @@ def test_a_node_whose_disk_fails_at_startup_exits_and_leaves_a_usable_directory(
     assert_start_fails(node)
 
     node.start()
-    assert loaded_generation(node) == 0
+    assert node.loaded_generation() == 0
 
 
 @pytest.mark.parametrize(
@@ -212,7 +214,7 @@ def test_a_node_whose_disk_fails_later_refuses_writes_and_loses_none(host, data,
 
     node.start()
     acknowledged = [response.stamp for response in responses if response.status == 200]
-    assert loaded_generation(node) >= acknowledged[-1].generation
+    assert node.loaded_generation() >= acknowledged[-1].generation
 
 
 # `failed_reads` selects pread64 calls by their number. A copy has three blocks. One call reads a healthy copy, and each
@@ -226,7 +228,7 @@ def test_a_node_that_cannot_read_one_copy_uses_the_other(host, data, value_file,
 
     node.start(wrapper=failing_call("pread64", "EIO", when=failed_reads, paths=[value_file]))
 
-    assert loaded_generation(node) == last_write.generation
+    assert node.loaded_generation() == last_write.generation
     assert "is incomplete" in node.log()
 
     # The blocks are readable again. The node must not mistake that for a modified file.
@@ -453,6 +455,7 @@ def start_with_backup(start):
         ("mv data away; touch data", "removed or renamed"),
         ("cp -R data copy; mv data away; mv copy data", "was replaced"),
         ("mv backup/value data/value", "was replaced"),
+        ("ln data/value moved; ln -sf ../moved data/value", "was replaced"),
         ("cp backup/value data/value", "no longer holds"),
         ("truncate -s 0 data/value", "no longer holds"),
         ("echo >> data/value", "no longer holds"),
@@ -478,6 +481,15 @@ def test_a_replaced_file_is_detected_on_a_network_file_system(start, data, tmp_p
     library = tmp_path / "stale_fstat.so"
     run(["cc", "-shared", "-fPIC", "-o", library, "-xc", "-"], input=STALE_FSTAT_SOURCE)
     node = start("--data", data, wrapper=["env", f"LD_PRELOAD={library}"]).await_writable()
+
+    run("cp value backup; mv backup value", cwd=data)
+
+    until(lambda: "was replaced" in node.log())
+
+
+def test_a_node_that_may_not_call_statx_stores_writes_and_detects_a_replaced_file(host, data):
+    node = host.start("--data", data, wrapper=failing_call("statx", "EPERM", when="1+", paths=[]))
+    node.await_writable()
 
     run("cp value backup; mv backup value", cwd=data)
 
