@@ -1,3 +1,4 @@
+import NIOCore
 import UnumCore
 
 /// Receives a request's result, once and on any thread. Reads and merges use it too, and return their stamp in the
@@ -38,13 +39,19 @@ struct AgentState {
     let request: Request
     /// Ends a wait for copies early.
     let cancellation: RequestCancellation?
+    /// The event loop on which the client goes on, if it has one (see `ResultBatch`).
+    let loop: (any EventLoop)?
     let completion: WriteCompletion
     /// The stamp of its write, once that is recorded and waits for copies.
     var accepted: Stamp?
 
-    init(_ request: Request, cancellation: RequestCancellation? = nil, completion: @escaping WriteCompletion) {
+    init(
+      _ request: Request, cancellation: RequestCancellation? = nil, on loop: (any EventLoop)? = nil,
+      completion: @escaping WriteCompletion
+    ) {
       self.request = request
       self.cancellation = cancellation
+      self.loop = loop
       self.completion = completion
     }
   }

@@ -244,7 +244,8 @@ public final class UnumServer: Service {
     let tls = certificate.withLockedValue { $0?.context }
     let remoteAddress = channel.remoteAddress.flatMap { Address($0) }
     let localAddress = channel.localAddress.flatMap { Address($0) }
-    let client = Client(address: remoteAddress, of: localAddress, isSecure: isSecure, isOfferedTLS: tls != nil)
+    let client = Client(
+      address: remoteAddress, of: localAddress, isSecure: isSecure, isOfferedTLS: tls != nil, on: table.loop)
     if isSecure, let tls { try channel.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: tls)) }
     let connection = HTTPConnection(client: client, table: table)
     try channel.pipeline.syncOperations.addHandlers(connection.handlers)

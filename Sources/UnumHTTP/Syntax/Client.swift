@@ -1,4 +1,5 @@
 import NIOConcurrencyHelpers
+package import NIOCore
 package import Unum
 
 /// The client at the other end of a connection. `UnumServer` keeps one for as long as the connection lasts; in an
@@ -18,12 +19,14 @@ package final class Client: Sendable {
   let isLocal: Bool
   /// Whether the client is on another machine and does not use the server's TLS. Its tokens are then refused.
   let avoidsTLS: Bool
+  /// The event loop of the client's connection to `UnumServer`.
+  let loop: (any EventLoop)?
 
   /// Makes a client that has connected to `server`. It counts as local if it connects from loopback, from the
   /// server's own IP address, or over a Unix socket.
   package init(
     address: Address?, of server: Address? = nil, usesUnixSocket: Bool = false, isSecure: Bool = false,
-    isOfferedTLS: Bool = false
+    isOfferedTLS: Bool = false, on loop: (any EventLoop)? = nil
   ) {
     if let address {
       // Giving both addresses the same port compares only their IP addresses.
@@ -33,6 +36,7 @@ package final class Client: Sendable {
     }
     self.address = address
     self.isSecure = isSecure
+    self.loop = loop
     avoidsTLS = isOfferedTLS && !isSecure && !isLocal
   }
 

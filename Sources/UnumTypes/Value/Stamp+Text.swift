@@ -4,9 +4,12 @@ extension Stamp {
   /// The stamp as `<generation>.<value>`: `7.5` is the value 5 of generation 7. A timer adds `.<milliseconds>.<then>`:
   /// `7.5.60000.0` means "5 for a minute, then 0".
   public var text: String {
-    let untimed = String(generation) + "." + String(value)
-    guard let timer else { return untimed }
-    return "\(untimed).\(timer.milliseconds).\(timer.then)"
+    // Each write's response has this text. Appending in place spares it two allocations.
+    var text: String = String(generation)
+    text += "."
+    text += String(value)
+    if let timer { text += ".\(timer.milliseconds).\(timer.then)" }
+    return text
   }
 
   /// Parses a stamp in the form of ``text``, or an ETag that contains one; nil for anything else.
