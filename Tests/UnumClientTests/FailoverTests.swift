@@ -27,19 +27,27 @@ struct FailoverTests {
     #expect(call.server == 0)
   }
 
-  @Test func `the next probe follows 100 ms of silence, and a failure or a flawed answer at once`() {
-    let call = SimulatedCall(.write, nodes([.hung, .closed, .cutOff, .hung, .sound, .sound]))
+  @Test(arguments: [(kind: CallKind.read, delay: 100), (kind: .slowRead, delay: 100), (kind: .write, delay: 10)])
+  func `the next probe follows a short silence, and a failure or a flawed answer at once`(kind: CallKind, delay: Int) {
+    let call = SimulatedCall(kind, nodes([.hung, .closed, .cutOff, .hung, .sound, .sound]))
 
-    #expect(call.probes.map(\.at) == [0, 100, 101, 102, 202].map(Duration.milliseconds))
+    #expect(call.probes.map(\.at) == [0, delay, delay + 1, delay + 2, 2 * delay + 2].map(Duration.milliseconds))
     #expect(call.server == 4)
   }
 
-  @Test func `a silent address delays a write by 100 ms, and does not get it`() {
+  @Test func `a silent address delays a write by 10 ms, and does not get it`() {
     let call = SimulatedCall(.write, [hung, sound])
 
     #expect(call.requests.map(\.index) == [1])
     // The probe and the write take a millisecond each.
-    #expect(call.elapsed == .milliseconds(102))
+    #expect(call.elapsed == .milliseconds(12))
+  }
+
+  @Test func `without the cluster's name, a silent address delays a write by 100 ms if two others agree`() {
+    let call = SimulatedCall(.write, [hung, sound, sound], cluster: nil)
+
+    #expect(call.probes.map(\.at) == [0, 100, 101].map(Duration.milliseconds))
+    #expect(call.elapsed == .milliseconds(103))
   }
 
   @Test func `at most eight probes are open`() {

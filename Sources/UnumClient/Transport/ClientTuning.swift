@@ -7,7 +7,7 @@ package struct ClientTuning: Sendable {
   /// How long a node's reported state is trusted. A node takes longer than this to notice that it is cut off.
   package var stateLifetime: Duration = .seconds(1)
   /// How long an address may be silent before the next one is probed beside it. It is the minimum that RFC 8305
-  /// recommends in section 5.
+  /// recommends in section 5. A write to a known cluster waits a tenth of it (see `Failover`).
   package var probeDelay: Duration = .milliseconds(100)
   /// How long to ask again before an unready node's value is used. A normal start takes 4 s at most.
   package var readinessTimeout: Duration = .seconds(5)
