@@ -130,6 +130,20 @@ import Testing
     try await second.stop()
   }
 
+  @Test func `the first release's history keeps its losses and repetitions`() async throws {
+    let copy = try copy("plain")
+    defer { try? FileManager.default.removeItem(atPath: copy) }
+    try FileManager.default.removeItem(atPath: copy + "/members")
+    let one = try await TestNode.start { $0.dataDirectory = copy }
+
+    let entry = try #require(one.node.history.first)
+
+    #expect(entry.overwrittenBy == Stamp(generation: 17, value: -2))
+    #expect(entry.repeatedUntil?.count == 3)
+    #expect(entry.stamp.timer == Stamp.Timer(duration: .seconds(1800), then: -7))
+    try await one.stop()
+  }
+
   @Test func `the encrypted datagrams of every release decrypt to its plain ones`() throws {
     for release in try FileManager.default.contentsOfDirectory(atPath: Self.folder) {
       let encrypted = try datagrams(in: "\(release)/encrypted.txt")

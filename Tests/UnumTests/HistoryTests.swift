@@ -225,6 +225,20 @@ struct HistoryTests {
     #expect(merged.summaries[2] == expected)
   }
 
+  @Test func `a received repetition is not credited to a writer if another one on its node may have made it`() {
+    var ours = History()
+    var theirs = History()
+    ours.write("100.1", as: "alice")
+    ours.write("300.1", as: "bob")
+    ours.write("400.1", as: "alice")
+    theirs.write("200.0", as: "carol")
+    theirs.receive("300.1", from: "a")
+
+    let merged = HistoryEntry.merged(ours.list + theirs.entries(of: "c"))
+
+    #expect(merged.summaries == ["100.1 alice +0", "200.0 carol +0", "300.1 bob +0", "400.1 alice +0"])
+  }
+
   @Test func `a timed repetition by an unknown writer is credited to nobody`() {
     var history = History()
     history.write("2.1.1000.0", as: "alice")

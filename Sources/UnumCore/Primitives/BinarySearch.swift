@@ -1,9 +1,9 @@
 // Binary search over indices and not elements, because copying a member out of a list costs more than the search.
 
-enum BinarySearch {
+package enum BinarySearch {
   /// The first index that satisfies the condition, given that all later ones do too; the count if none does.
   @inline(__always)
-  static func first(below count: Int, where isSatisfied: (Int) -> Bool) -> Int {
+  package static func first(below count: Int, where isSatisfied: (Int) -> Bool) -> Int {
     var low = 0
     var high = count
     while low < high {

@@ -31,10 +31,14 @@ package struct RouteResponse: Sendable {
   }
 
   /// A response in text or JSON. A newline is appended to the JSON, but not to the text.
-  init(_ format: ResponseFormat, text: @autoclosure () -> String, json: @autoclosure () -> some Encodable) {
+  /// - Parameter keepsNames: as for `JSON.text`.
+  init(
+    _ format: ResponseFormat, text: @autoclosure () -> String, json: @autoclosure () -> some Encodable,
+    keepsNames: Bool = false
+  ) {
     switch format {
     case .text: self.init(text(), type: RouteResponse.plainText)
-    case .json: self.init(JSON.text(json()) + "\n", type: "application/json")
+    case .json: self.init(JSON.text(json(), keepsNames: keepsNames) + "\n", type: "application/json")
     }
   }
 

@@ -53,7 +53,7 @@ enum FeatureFlag: Hashable, Sendable {
       }
       request = text
     }
-    guard let parsed = JSON.value(FlagEvaluationRequest.self, from: request, keepsNames: true) else {
+    guard let parsed = JSON.value(FlagEvaluationRequest.self, from: request) else {
       let isJSON = JSON.value(AnyJSON.self, from: request) != nil
       guard isJSON else { return FlagEvaluation(key, error: "PARSE_ERROR", syntaxAdvice) }
       return FlagEvaluation(

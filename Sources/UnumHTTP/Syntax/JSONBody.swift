@@ -12,7 +12,7 @@ enum JSONBody {
   static func writeParameter(in body: ByteBufferView) -> String? {
     guard body.contains(UInt8(ascii: "{")) else { return nil }
     // Bytes that are not UTF-8 do not matter here, because the rest of the body is ignored.
-    let object = JSON.value([String: AnyJSON].self, from: String(decoding: body, as: UTF8.self), keepsNames: true)
+    let object = JSON.value([String: AnyJSON].self, from: String(decoding: body, as: UTF8.self))
     let names = object.map { Array($0.keys) } ?? names(inMangled: body)
     return parameters.first { parameter in names.contains { $0.matches(parameter) } }
   }

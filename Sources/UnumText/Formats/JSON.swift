@@ -8,7 +8,7 @@
 package enum JSON {
   /// Encodes a value as one line, with sorted keys in snake_case, so that the same value always gives the same bytes.
   /// Invisible characters are escaped even where JSON allows them, because they could control a terminal.
-  /// - Parameter keepsNames: whether to leave the keys as they are, for other people's protocols.
+  /// - Parameter keepsNames: whether to leave the keys as they are: for other people's protocols, or to save time.
   package static func text(_ value: some Encodable, keepsNames: Bool = false) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -22,11 +22,8 @@ package enum JSON {
     scalar.utf16.map { unit in "\\u" + ("000" + String(unit, radix: 16)).suffix(4) }.joined()
   }
 
-  /// Decodes a value, with keys in snake_case unless `keepsNames` is set; nil if the text is not JSON of this shape.
-  package static func value<Value: Decodable>(_ type: Value.Type, from text: String, keepsNames: Bool = false) -> Value?
-  {
-    let decoder = JSONDecoder()
-    if !keepsNames { decoder.keyDecodingStrategy = .convertFromSnakeCase }
-    return try? decoder.decode(type, from: Data(text.utf8))
+  /// Decodes a value, whose type must spell its keys as the text does; nil if the text is not JSON of this shape.
+  package static func value<Value: Decodable>(_ type: Value.Type, from text: String) -> Value? {
+    try? JSONDecoder().decode(type, from: Data(text.utf8))
   }
 }

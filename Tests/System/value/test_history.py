@@ -13,7 +13,7 @@ import time
 import pytest
 
 from unum_harness import alarms
-from unum_harness.client import ACCEPT_JSON
+from unum_harness.client import ACCEPT_JSON, Client
 from unum_harness.commands import ExitStatus, assert_fails, require_tool, run, unum, write_secret
 from unum_harness.hosts.loopback import ANY_PORTS
 from unum_harness.project import ENVIRONMENT, PROGRAM
@@ -480,6 +480,23 @@ def test_a_command_without_a_sufficient_token_says_what_it_needs(start, tmp_path
     result = unum(["history", node.url], UNUM_TOKEN_FILE=read_token_file)
     assert result.returncode == ExitStatus.FAILURE
     assert result.stderr.endswith(" refused access: this needs a token with the scope admin.\n")
+
+
+def test_the_history_has_the_writers_of_more_members_than_it_asks_at_once(spawn):
+    size = 40
+    process = spawn(f"local --nodes {size} --http 127.0.0.1:0")
+    until(lambda: "Ctrl-C" in process.output())
+    ports = re.findall(r"node\d+ +http://127.0.0.1:(\d+)", process.output())
+    nodes = [Client(("127.0.0.1", int(port))) for port in ports]
+    until(lambda: len(nodes[0].alive_addresses()) == size, timeout=60)
+    for value, node in enumerate(nodes):
+        until(lambda: node.write(value))
+
+    result = unum(f"history --json 127.0.0.1:{ports[0]}")
+
+    writers = {entry["node"] for entry in json.loads(result.stdout)["entries"] if entry["origin"] == "client"}
+    assert len(writers) == size
+    assert result.returncode == ExitStatus.SUCCESS
 
 
 def test_a_long_member_table_lists_departed_members_only_on_request(start):

@@ -77,7 +77,7 @@ final class HistoryFile: Sendable {
     disk.historyThread.submit { [self] status in
       defer { saves.leave() }
       guard status == .active else { return }
-      let text = JSON.text(Content(cluster: disk.cluster, entries: history.entriesByAge(of: node)))
+      let text = JSON.text(Content(cluster: disk.cluster, entries: history.entriesByAge(of: node)), keepsNames: true)
       let isSaved = disk.replace(HistoryFile.name, with: text + "\n")
       state.withLockedValue { state in
         if isSaved { state = State(saved: history.revision, savedAt: now) } else { state.isSaving = false }

@@ -23,8 +23,8 @@ struct HistoryCommand: AsyncParsableCommand {
   @Flag(help: "Print the list as JSON.") var json = false
   @OptionGroup var trust: TrustOptions
 
-  /// How many nodes are asked at once. Each takes a file descriptor, and one that hangs delays its batch by 5 s.
-  private static let batchSize = 32
+  /// How many nodes are asked at once. Each takes a file descriptor, and one that hangs keeps it for 5 s.
+  private static let maximumOpenRequests: Int = 32
 
   func run() async throws {
     try await trust.withClient(addresses) { client in
@@ -149,6 +149,13 @@ struct HistoryCommand: AsyncParsableCommand {
     var histories: [String: NodeHistory] = [:]
     var failures: [String: NodeError] = [:]
 
+    mutating func record(_ result: Result<NodeHistory, NodeError>) {
+      switch result {
+      case .success(let history): histories[history.address] = history
+      case .failure(let failure): failures[failure.address] = failure
+      }
+    }
+
     func hasHistory(of member: Member) -> Bool { histories[member.address.description] != nil }
 
     func failures(of nodes: [NodeClient]) -> [NodeError] { nodes.compactMap { failures[$0.address] } }
@@ -156,18 +163,12 @@ struct HistoryCommand: AsyncParsableCommand {
 
   private func ask(_ nodes: [NodeClient], adding earlier: Responses = Responses()) async -> Responses {
     var responses = earlier
-    for start in stride(from: 0, to: nodes.count, by: Self.batchSize) {
-      await withTaskGroup(of: Result<NodeHistory, NodeError>.self) { tasks in
-        for node in nodes[start...].prefix(Self.batchSize) {
-          tasks.addTask { await history(at: node) }
-        }
-        for await result in tasks {
-          switch result {
-          case .success(let history): responses.histories[history.address] = history
-          case .failure(let failure): responses.failures[failure.address] = failure
-          }
-        }
+    await withTaskGroup(of: Result<NodeHistory, NodeError>.self) { tasks in
+      for (index, node) in nodes.enumerated() {
+        if index >= Self.maximumOpenRequests, let result = await tasks.next() { responses.record(result) }
+        tasks.addTask { await history(at: node) }
       }
+      for await result in tasks { responses.record(result) }
     }
     return responses
   }
