@@ -87,8 +87,8 @@ def unum_nodes(hosts: list[Host], **settings: Any) -> list[LanNode]:
     return [LanNode(host, **settings) for host in hosts]
 
 
-def start_cluster(hosts: list[Host]) -> list[LanNode]:
-    nodes = unum_nodes(hosts)
+def start_cluster(hosts: list[Host], **settings: Any) -> list[LanNode]:
+    nodes = unum_nodes(hosts, **settings)
     start(nodes)
     return nodes
 

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import random
 import re
 import shutil
 import statistics
@@ -58,10 +59,10 @@ def build() -> None:
         subprocess.run(command, cwd=project.ROOT, check=True, stdout=sys.stderr)
 
 
-def compile_c(source: str, directory: Path) -> Path:
-    """Builds a C file of the benchmarks, and returns the program."""
+def compile_c(source: str, directory: Path, *options: str) -> Path:
+    """Builds a C file of the benchmarks, and returns the program or library."""
     program = directory / Path(source).stem
-    run(["cc", "-O2", "-o", program, f"Tests/Benchmarks/{source}"])
+    run(["cc", "-O2", *options, "-o", program, f"Tests/Benchmarks/{source}"])
     return program
 
 
@@ -83,10 +84,13 @@ def percentile(values: Sequence[float], share: float) -> float:
 
 
 def interleaved_medians(rounds: int, *sources: Iterator[float]) -> list[float]:
-    """Takes one sample from each source in each round, and returns each source's median."""
+    """Takes one sample from each source in each round, and returns each source's median.
+
+    The order is random, because a program may still be busy when the next one's turn begins.
+    """
     samples: dict[Iterator[float], list[float]] = {source: [] for source in sources}
     for _ in range(rounds):
-        for source in sources:
+        for source in random.sample(sources, len(sources)):
             samples[source].append(next(source))
     return [statistics.median(samples[source]) for source in sources]
 

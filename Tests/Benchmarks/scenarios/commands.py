@@ -1,31 +1,23 @@
-#!/usr/bin/env python3
 """Measures single commands from their start to their end, and prints two tables.
 
 - Failover: what a host that has vanished, or a node that hangs, costs a command that lists it first, beside etcdctl.
 - Start: the processor time of a command, beside curl's for the same request.
-
-The programs take turns. UNUM_BIN names the program to measure; these figures are for that of `deploy/build`. It takes
-about a minute, and needs root, iproute2, nftables, curl, openssl, and etcd (Debian: etcd-server etcd-client).
 """
 
 import os
-import pathlib
-import sys
 import time
 from statistics import median
 from typing import NamedTuple
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "Harness"))
-
 from peers import etcd
 from scenarios import lan
 from scenarios.consensus import Etcd
-from scenarios.measuring import PROGRAM, argument_parser, milliseconds_since, print_header, print_row, require
+from scenarios.measuring import PROGRAM, milliseconds_since, print_header, print_row
 from unum_harness.commands import require_tool, run
 from unum_harness.hosts.namespaces import Host
 from unum_harness.processes import Process
 
-FAILOVER_ROUNDS = 5  # The delays dominate, so a few rounds do.
+FAILOVER_ROUNDS = 21  # A write takes milliseconds, and single runs differ by a third.
 START_ROUNDS = 40  # A start takes milliseconds, and single runs differ by a third.
 HTTPS_PORT = 8443
 # Without a proxy, and without variables of Unum.
@@ -62,7 +54,7 @@ def start_servers(host: Host) -> list[Process]:
     key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
     run(f"openssl req -x509 {key} {subject} -keyout {host.name}.key -out {host.name}.crt", cwd=directory)
     files = {"TLS_CERT_FILE": directory / f"{host.name}.crt", "TLS_KEY_FILE": directory / f"{host.name}.key"}
-    nodes = lan.unum_nodes([host], CLUSTER_NAME="shop", HTTPS_ADDR=f"0.0.0.0:{HTTPS_PORT}", **files)
+    nodes = lan.unum_nodes([host], disk=True, CLUSTER_NAME="shop", HTTPS_ADDR=f"0.0.0.0:{HTTPS_PORT}", **files)
     lan.start(nodes)
     return [nodes[0].process, Etcd([host]).nodes[0].process]
 
@@ -78,6 +70,13 @@ def compare_failover(sound: Host, hung: Host, vanished: list[Host]) -> None:
             commands.append([PROGRAM, *words.split(), "--cluster", "shop", *addresses])
         costs = median_costs(commands, FAILOVER_ROUNDS)
         print_row(title, *(f"{cost.milliseconds:,.0f} ms" for cost in costs))
+
+
+def time_write_without_cluster(vanished: Host, sound: list[Host]) -> None:
+    """Two addresses that agree choose the cluster. etcdctl has no such step."""
+    addresses = [str(host.address) for host in [vanished, *sound]]
+    [cost] = median_costs([[PROGRAM, "set", "1", *addresses]], FAILOVER_ROUNDS)
+    print_row("a vanished host, without `--cluster`", "", "", f"{cost.milliseconds:,.0f} ms")
 
 
 def compare_starts(host: Host) -> None:
@@ -99,18 +98,14 @@ def compare_starts(host: Host) -> None:
         print_row(title, f"{curl_time:.1f} ms", f"{unum_time:.1f} ms", f"{unum_time / curl_time:.2f}")
 
 
-def main() -> None:
-    argument_parser(__doc__).parse_args()
-    require("ip", "nft", "curl", "openssl", etcd.PROGRAM, "etcdctl", PROGRAM)
-    with lan.hosts(4) as (sound, hung, *vanished):
+def compare() -> None:
+    with lan.hosts(5) as (sound, second_sound, hung, *vanished):
         start_servers(sound)
+        start_servers(second_sound)
         for process in start_servers(hung):
             process.pause()
         for host in vanished:
             host.drop("meta l4proto tcp")
         compare_failover(sound, hung, vanished)
+        time_write_without_cluster(vanished[0], [sound, second_sound])
         compare_starts(sound)
-
-
-if __name__ == "__main__":
-    main()
