@@ -112,7 +112,7 @@ def compare_slow_disks(client_count: int) -> None:
 
 
 def compare(size: int) -> None:
-    print_header("durable writes/s", "Unum", *redis.PROGRAMS, "times the better", "etcd", "times etcd")
+    print_header("durable writes/s", "Unum", *redis.PROGRAMS, "ratio to the faster", "etcd", "ratio to etcd")
     compare_clusters(size)
     compare_clusters(1)
     compare_slow_disks(client_count=8)
