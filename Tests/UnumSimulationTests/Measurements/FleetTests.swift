@@ -24,11 +24,11 @@ import UnumCore
     #expect(result.duration < .seconds(1))
   }
 
-  @Test func `a status poll asks 400 members a second`() throws {
+  @Test func `a status poll asks 512 members at once, and then 400 a second`() throws {
     let result = try Fleet(nodes: 1000).play(.status)
-    // At that rate, 1,000 members would take 2.5 s. The rate limit allows an initial burst, which saves a little.
-    #expect(result.duration >= .milliseconds(2300))
-    #expect(result.duration <= .milliseconds(2400))
+    // The other 487 members take 1.22 s.
+    #expect(result.duration >= .milliseconds(1200))
+    #expect(result.duration <= .milliseconds(1300))
   }
 
   @Test func `a status after a mass start is complete, although most members have not verified each other`() throws {
