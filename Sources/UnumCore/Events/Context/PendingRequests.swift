@@ -55,8 +55,8 @@ struct PendingRequests: Sendable {
   /// Records a request and returns its nonce.
   mutating func addRequest(to target: Address, for purpose: Purpose, at now: Instant) -> UInt64 {
     forget(before: now - PendingRequests.retention)
-    // While clients wait for copies or a status, we send thousands of pings a second. Forget the acknowledged ones early, or
-    // they would push the probes' requests out of the list.
+    // While clients wait for copies or a status, we send thousands of pings a second. Forget the acknowledged ones
+    // early, or they would push the probes' requests out of the list.
     let isNearlyFull = list.count >= PendingRequests.capacity * 3 / 4
     if purpose.isForClients, isNearlyFull {
       list.removeAll { request in

@@ -4,8 +4,8 @@
 // sync, the next one waits until the clients that were just answered have written again, for half a sync at most. It
 // does so only if most clients came back that soon the last time, because otherwise the wait would gain nothing.
 //
-// A stamp from a member with a disk is on its writer's disk already, or on its way to that member's. So we store a
-// stream of those only once in each `streamInterval`, and leave the disk to the nodes that share it.
+// If a member with a disk sends us a stamp, another disk has that stamp already, or is about to sync it. So we store a
+// stream of such stamps only once in each `streamInterval`.
 //
 // Rejected: two syncs in flight. That gains less, takes more syncs, and needs a fourth slot in the file.
 
