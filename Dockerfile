@@ -91,6 +91,7 @@ VOLUME /data
 USER 10001:10001
 EXPOSE 7946/udp 8080/tcp
 # On SIGTERM the node tells the others that it is leaving. It takes at most five of the ten seconds that Docker waits.
+# SIGTERM is the default, but unless an image states its signal, Docker resumes a paused container on SIGHUP.
 STOPSIGNAL SIGTERM
 # Asks the node's own /livez, at the port that HTTP_ADDR names. The check must not depend on other nodes: a swarm kills
 # an unhealthy task, and lists only healthy ones in DNS.

@@ -2,7 +2,8 @@
 import PackageDescription
 
 /// The settings of every target. `MemberImportVisibility` is left out on purpose: what it accepts depends on which files
-/// share a compiler process, and so on the number of cores (findings/swift-member-import-file-order.sh).
+/// share a compiler process, and so on the number of cores: Swift 6.3.1 gives the members of a C type, such as
+/// `timespec`, to the module through which it first meets that type.
 let strict: [SwiftSetting] = [
   .enableUpcomingFeature("ExistentialAny"),
   .enableUpcomingFeature("InternalImportsByDefault"),

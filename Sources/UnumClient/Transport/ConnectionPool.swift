@@ -32,8 +32,8 @@ final class ConnectionPool: Sendable {
 
     /// Starts a request, which never waits for another to end: that may be a stream, or go to a hung node.
     ///
-    /// A request that demands its connection's event loop is exempt from the limit. But it also makes the client open
-    /// a spare connection (findings/http-client-second-connection.sh), so we demand the loop only at the limit.
+    /// A request that demands its connection's event loop is exempt from the limit. But async-http-client 1.37 then
+    /// opens a spare connection for its first request, so we demand the loop only at the limit.
     func execute(_ request: HTTPClient.Request, for exchange: Exchange, on loop: any EventLoop) -> HTTPClient.Task<Void>
     {
       let isAboveLimit = openRequestCount.withLockedValue { count in

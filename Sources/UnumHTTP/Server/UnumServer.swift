@@ -223,6 +223,7 @@ public final class UnumServer: Service {
       .childChannelInitializer { [self] channel in
         loop.makeCompletedFuture { try setUp(channel, isSecure: isSecure, table.value) }
       }
+      // `bind(host:port:)` would look the address up, which fails for ::1 where all other addresses are IPv4.
       .bind(to: SocketAddress(address))
       .map { channel in
         table.value.add(listener: channel)

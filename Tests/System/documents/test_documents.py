@@ -22,7 +22,7 @@ DASHBOARD = ROOT / "deploy/monitoring/dashboard.json"
 
 def find_documents():
     paths = []
-    for pattern in "*.md", ".github/*.md", "deploy/**/*.md", "findings/*.md", "Sources/**/*.md", "Tests/**/*.md":
+    for pattern in "*.md", ".github/*.md", "deploy/**/*.md", "Sources/**/*.md", "Tests/**/*.md":
         paths += ROOT.glob(pattern)
     return sorted(path for path in paths if not is_generated(path))
 

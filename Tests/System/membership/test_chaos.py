@@ -71,7 +71,6 @@ def test_a_paused_container_stays_paused_when_it_is_told_to_read_its_keys(progra
         engine.reload_keys(node=0)
 
         # This fails if the signal has resumed the container, as it does with an image without STOPSIGNAL.
-        # See findings/docker-signal-resumes-pause.sh.
         engine.resume(node=0)
     finally:
         engine.down()
