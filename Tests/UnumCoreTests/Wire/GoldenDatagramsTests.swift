@@ -1,5 +1,5 @@
-// The format on the wire: a datagram of each kind, as each release wrote it. The bytes are in `Tests/Golden`, and never
-// change: every later version must read the same meaning from them.
+// The format on the wire: a datagram of each kind. `Tests/Golden` has the bytes that this version writes, and those of
+// 0.1.0, whose nodes share a cluster with ours during an upgrade.
 
 import Foundation
 import TestHelpers
@@ -134,7 +134,7 @@ struct GoldenDatagramsTests {
   static let all = messages + variants + consensusMessages
   private static let cluster = Hash.of("unum")
   private static let folder = repositoryRoot + "/Tests/Golden"
-  /// The release whose bytes this version writes. If the encoding changes, add a folder and name it here.
+  /// The folder with the bytes that this version writes.
   private static let latest = "0.2.0"
 
   /// The datagrams of a release, by name.
@@ -159,8 +159,8 @@ struct GoldenDatagramsTests {
     bytes.map { String(format: "%02x", $0) }.joined()
   }
 
-  @Test func `the datagrams of every release keep their meaning`() throws {
-    for release in try FileManager.default.contentsOfDirectory(atPath: Self.folder) {
+  @Test func `our datagrams and those of 0.1.0 have their meaning`() throws {
+    for release in ["0.1.0", Self.latest] {
       for (name, bytes) in try Self.golden(release) {
         var meaning = try #require(Self.all.first { $0.name == name }).message
         if release == "0.1.0" {

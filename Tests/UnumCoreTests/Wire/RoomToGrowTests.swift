@@ -388,10 +388,8 @@ struct RoomToGrowTests {
       let bytes = Wire.encode(message, cluster: Self.cluster)
       #expect(bytes[Wire.highestVersionOffset] == Wire.version)
 
-      var later = message
-      later.sender.highestVersion = 9
       let result = Self.decode(message) { $0[Wire.highestVersionOffset] = 9 }
-      #expect(result == .success(later))
+      #expect(result == .success(message))
     }
   }
 

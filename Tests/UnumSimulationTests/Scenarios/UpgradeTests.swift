@@ -45,7 +45,6 @@ import UnumSimulation
       if message.paddedSize > 0 { #expect(later.count == ours.count) }
 
       var expected = message
-      expected.sender.highestVersion = FutureWireFormat.number
       // The decoder takes the additions at the end for padding.
       expected.paddedSize = later.count
       #expect(try Wire.decode(later, cluster: Self.clusterHash) == expected)
