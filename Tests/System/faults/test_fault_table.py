@@ -14,14 +14,14 @@ import enum
 import itertools
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import pytest
 
 from unum_harness.certificates import AUTHORITY, Certificate
 from unum_harness.client import ACCEPT_JSON
 from unum_harness.hosts.production import NAMES, Command, MemberList, Production, Secrets
-from unum_harness.rules import Judge, Limit, require
+from unum_harness.rules import Judge, require
 from unum_harness.tools.strace import FOREVER, attached, strace, syncs_take
 from unum_harness.waiting import until
 
@@ -196,13 +196,12 @@ class Row:
     fault: Callable
     stands_for: float
     by_default: Variant | None
-    limits: Sequence[Limit]
 
 
 TABLE = []
 
 
-def row(stands_for=DETECTION_TIME, by_default=None, limits=()):
+def row(stands_for=DETECTION_TIME, by_default=None):
     """Adds a generator to the table. It causes a fault, yields a check that the fault is in force, and repairs it.
 
     - `stands_for` is the documented time that the cluster may take to notice the fault.
@@ -210,7 +209,7 @@ def row(stands_for=DETECTION_TIME, by_default=None, limits=()):
     """
 
     def add(fault):
-        TABLE.append(Row(contextlib.contextmanager(fault), stands_for, by_default, limits))
+        TABLE.append(Row(contextlib.contextmanager(fault), stands_for, by_default))
 
     return add
 
@@ -564,7 +563,7 @@ def combinations():
 @pytest.mark.slow
 @pytest.mark.parametrize("row, variant", list(combinations()))
 def test_the_rules_hold(cluster, row, variant):
-    judge = Judge([limit for limit in row.limits if limit.applies_to(variant)])
+    judge = Judge()
 
     with row.fault(cluster, faulty_machine(cluster)) as is_in_force:
         sound_processes = [machine.node.process for machine in sound_machines(cluster)]
