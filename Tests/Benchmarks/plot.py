@@ -3,7 +3,7 @@
 
 plot                         numbers         written by
 convergence.svg, kills.svg   figures.json    `run --json FILE`
-detection.svg                detection.csv   `detection`
+detection.svg                detection.csv   `unum-sim sweep detection`
 size.svg                     size.json       `size --json FILE`
 fleet.svg                    fleet.jsonl     `unum-sim fleet --json`, one line for each size
 watchers.svg                 watchers.json   `watchers`

@@ -10,7 +10,7 @@ struct Program: AsyncParsableCommand {
     commandName: "unum-sim",
     abstract: "Simulate clusters of Unum in virtual time.",
     discussion: "Try it: unum-sim trials --count 20",
-    subcommands: [TrialsCommand.self, FleetCommand.self])
+    subcommands: [TrialsCommand.self, FleetCommand.self, SweepCommand.self])
 
   /// Refuses a repeated option. ArgumentParser would keep the last value and drop the others in silence.
   func validate() throws {

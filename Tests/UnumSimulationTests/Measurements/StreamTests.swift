@@ -1,13 +1,9 @@
 // Writes in a stream: how many overtake the one before, how long they take, and what they cost.
 //
-// The budget of pushes was chosen from a curve (`Tests/Benchmarks/results/streams.csv`). This prints it,
-// in some minutes of one core: `UNUM_CURVE=1 swift test -c release -Xswiftc -enable-testing --filter StreamTests`.
-//
 // A write is `uninformed` if its node did not hold the previous write yet, and `unfinished` if it did not reach all
 // nodes in time. Either way the later write wins. A writer normally sends to every member itself ("direct
 // mail"). With "fan-out", each node pushes the write on to a few others.
 
-import Foundation
 import TestHelpers
 import Testing
 import UnumCore
@@ -16,9 +12,9 @@ import UnumSimulation
 @Suite(.simulationThreads) struct StreamTests {
   /// A few hundred writes from one client, each on a random node.
   private func stream(
-    hosts: Int, perSecond rate: Double, writes: Int = 300, loss: Double = 0, settings: Settings = Settings()
+    hosts: Int, perSecond rate: Double, writes: Int = 300, loss: Double = 0
   ) throws -> WriteStreamResult {
-    try Experiment(hosts: hosts, conditions: .lan(loss: loss), settings: settings).stream(writes, perSecond: rate)
+    try Experiment(hosts: hosts, conditions: .lan(loss: loss)).stream(writes, perSecond: rate)
   }
 
   /// Writes 1,000 times a second on host 0. Among five hosts, that is five times as often as the host may push.
@@ -185,52 +181,5 @@ import UnumSimulation
     #expect(result.uninformed > 0)
     #expect(result.overwritten + result.unknown == 0)
     #expect(result.unfinished == 0)
-  }
-
-  @Test(.enabled(if: TestVariable.isOn("UNUM_CURVE"), "It is a measurement; UNUM_CURVE=1 runs it."))
-  func `the curve of rate, size, loss and bytes`() throws {
-    print(
-      "direct mail,fanout,neighbours,pushes a second,nodes,loss,writes a second,uninformed,"
-        + "median ms,99 % ms,packets,bytes"
-    )
-    let variants = [
-      pushSettings(directMailUpTo: 64, fanout: 4, neighbours: 2, rate: 800),
-      pushSettings(fanout: 4, neighbours: 2, rate: 800),
-      pushSettings(fanout: 4, neighbours: 0, rate: 100),
-      pushSettings(fanout: 4, neighbours: 0, rate: 800),
-      pushSettings(fanout: 4, neighbours: 1, rate: 800),
-      pushSettings(fanout: 3, neighbours: 2, rate: 600),
-      pushSettings(fanout: 2, neighbours: 2, rate: 400),
-    ]
-    for settings in variants {
-      for hosts in [5, 20, 50] {
-        try printCurve(settings, hosts: hosts, loss: 0)
-        try printCurve(settings, hosts: hosts, loss: 0.2)
-      }
-    }
-  }
-
-  private func pushSettings(directMailUpTo members: Int = 0, fanout: Int, neighbours: Int, rate: Int) -> Settings {
-    var settings = Settings()
-    settings.smallCluster = members
-    settings.fanout = fanout
-    settings.ringNeighbours = neighbours
-    settings.pushRate = rate
-    return settings
-  }
-
-  /// Prints one CSV row for each rate of writes.
-  private func printCurve(_ settings: Settings, hosts: Int, loss: Double) throws {
-    let variant = "\(settings.smallCluster),\(settings.fanout),\(settings.ringNeighbours),\(settings.pushRate)"
-    for rate in [10, 50, 200, 1000] {
-      let writes = min(10 * rate, 2000)
-      let result = try stream(hosts: hosts, perSecond: Double(rate), writes: writes, loss: loss, settings: settings)
-      let figures = [
-        result.uninformedShare, result.convergence.median, result.convergence.percentile(99), result.sent.packets,
-        result.sent.bytes,
-      ]
-      let text = figures.map { String(format: "%.4g", $0) }.joined(separator: ",")
-      print("\(variant),\(hosts),\(loss),\(rate),\(text)")
-    }
   }
 }

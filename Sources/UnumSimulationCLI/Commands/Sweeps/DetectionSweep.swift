@@ -1,26 +1,27 @@
 // The trade-off between quick detection, false alarms, and packets: one setting at a time around the defaults.
-//
-// `Tests/Benchmarks/detection` runs this and keeps its lines as CSV; without `UNUM_DETECTION` in the environment it
-// does nothing. It is not a test: it expects only that the rules of the protocol hold throughout.
 
-import Foundation
-import TestHelpers
-import Testing
 import UnumCore
 import UnumSimulation
 
-private let isWanted = TestVariable.isOn("UNUM_DETECTION")
-
-@Suite(.enabled(if: isWanted, "It is a measurement; UNUM_DETECTION=1 runs it."), .simulationThreads)
 struct DetectionSweep {
-  private static let hosts = 20
+  /// Enough members that a probe's turn matters, and few enough that a variant takes seconds.
+  var hosts: Int = 20
+  /// With three seeds, the 99th percentile comes from 60 crashes.
+  var crashesPerSeed: Int = 20
+  /// How long false alarms are counted, at 20 % loss. For 20 hosts, that is five node-hours.
+  var lossySeconds: Int = 900
+
+  static let columns: [String] = [
+    "setting", "ms", "detection_median_s", "detection_99_s", "false_suspicions_per_node_hour",
+    "false_deaths_per_node_hour", "idle_packets_per_s", "idle_bytes_per_s",
+  ]
 
   /// The defaults with one setting changed.
-  private struct Variant {
+  struct Variant {
     var name: String
     /// The setting's value; 0 if it is a switch that is turned off, or if nothing is changed.
-    var milliseconds = 0
-    var settings = Settings()
+    var milliseconds: Int = 0
+    var settings: Settings = Settings()
   }
 
   /// One variant for each value of a setting.
@@ -34,7 +35,7 @@ struct DetectionSweep {
     }
   }
 
-  private static func variants() -> [Variant] {
+  static var variants: [Variant] {
     var variants = [Variant(name: "defaults")]
     // Scale a probe's timings with the period. Otherwise a longer period would only add idle time between probes.
     variants += vary("period", milliseconds: [200, 800]) { settings, period in
@@ -54,18 +55,22 @@ struct DetectionSweep {
     return variants + [shuffledOnly]
   }
 
-  /// The figures of one row, in the order of the CSV columns.
-  private static func measure(_ settings: Settings) throws -> [Double] {
+  /// Measures one variant, and returns a cell for each of `columns`.
+  func row(for variant: Variant) throws(ViolationError) -> [String] {
+    let figures = try measure(variant.settings)
+    return [variant.name, "\(variant.milliseconds)"] + figures.map(Distribution.formatted)
+  }
+
+  private func measure(_ settings: Settings) throws(ViolationError) -> [Double] {
     var detection = Distribution()
     for seed: UInt64 in 1...3 {
       let experiment = Experiment(hosts: hosts, settings: settings, seed: seed)
-      detection.add(try experiment.detectionTimes(of: .machine, count: 20))
+      detection.add(try experiment.detectionTimes(of: .machine, count: crashesPerSeed))
     }
 
-    let seconds = 900
     let lossyExperiment = Experiment(hosts: hosts, conditions: .lan(loss: 0.2), settings: settings)
-    let alarms = try lossyExperiment.falseAlarms(for: .seconds(seconds))
-    let nodeHours = Double(hosts * seconds) / 3600
+    let alarms = try lossyExperiment.falseAlarms(for: .seconds(lossySeconds))
+    let nodeHours = Double(hosts * lossySeconds) / 3600
 
     let idle = try Experiment(hosts: hosts, settings: settings).idleTraffic(for: .seconds(60))
     return [
@@ -73,15 +78,5 @@ struct DetectionSweep {
       Double(alarms.suspicions) / nodeHours, Double(alarms.deaths) / nodeHours,
       idle.packets, idle.bytes,
     ]
-  }
-
-  @Test func `the curve around the defaults`() throws {
-    print(
-      "csv: setting,ms,detection_median_s,detection_99_s,false_suspicions_per_node_hour,"
-        + "false_deaths_per_node_hour,idle_packets_per_s,idle_bytes_per_s")
-    for variant in Self.variants() {
-      let figures = try Self.measure(variant.settings).map(formatted)
-      print("csv: \(variant.name),\(variant.milliseconds)," + figures.joined(separator: ","))
-    }
   }
 }
