@@ -1,9 +1,6 @@
 # Runs `.ci/run` for each change, and all four of its lists each night. The lists run in a container of Debian 12 with
-# a Docker engine of its own: Ubuntu has no package of Chromium, and the limits of `counters` were measured with
-# Debian's C library. Rejected: a job's `container`, which shares the machine's engine but cannot see its published
-# ports.
-#
-# This file has not run on a hosted machine yet, so the first run may show that something is missing there.
+# a Docker engine of its own: Ubuntu has no package of Chromium, and the limits of `counters` assume Debian's C
+# library. Rejected: a job's `container`, which shares the machine's engine but cannot see its published ports.
 name: ci
 
 on:

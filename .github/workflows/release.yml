@@ -1,7 +1,7 @@
 # Publishes a tag: the image, and the files of `deploy/package`, for x86-64 and arm64. `.ci/release` does the work, and
 # refuses a tag that is not the program's version, and a program other than the one that the system tests have just run.
 #
-# This file has not run on a hosted machine yet. .github/RELEASING.md says what the tests cover.
+# .github/RELEASING.md says what the tests cover.
 name: release
 
 on:

@@ -3,8 +3,8 @@
 // cluster. A write cannot be taken back, so it first waits for a second answer. A node that asks for a withheld
 // token gets it only if its cluster is chosen.
 //
-// Rejected: stopping a client without a token at the first denial. That needed checks in every kind of call, stopped
-// watches for good, and still let an outdated token write to an open cluster at a later address.
+// Rejected: stopping a client without a token at the first denial. That needs checks in every kind of call, stops
+// watches for good, and still lets an outdated token write to an open cluster at a later address.
 
 /// What one node has shown about the cluster. `address` is the given one, so all nodes behind a name have the same.
 enum ClusterEvidence {

@@ -5,7 +5,7 @@
 // A pass is split into time slices, with pauses in which the loop serves other clients.
 //
 // Rejected: a task for each watcher. NIO reads its sockets only when no task is queued, so under steady writes a
-// thousand such tasks kept the node from responding to anybody.
+// thousand such tasks would keep the node from responding to anybody.
 
 import NIOCore
 import Unum

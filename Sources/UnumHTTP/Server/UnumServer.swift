@@ -5,10 +5,10 @@
 // keep serving for a while, so that load balancers notice. Then the server finishes the requests in progress. The node
 // leaves the cluster last, so that it can still spread the final writes.
 //
-// Rejected: Hummingbird as the server. In reads per second, a native Hummingbird route reached 0.42 to 0.58 times the
+// Rejected: Hummingbird as the server. In reads per second, a native Hummingbird route reaches 0.42 to 0.58 times the
 // rate of the Go tutorial, while this server is faster than the tutorial (see the README). Hummingbird also has no
-// deadline for a whole request and no share of the connections for each client, so it needed a second server in front.
-// `UnumHummingbird` mounts the same routes in an application's router.
+// deadline for a whole request and no share of the connections for each client, so it would need a second server in
+// front. `UnumHummingbird` mounts the same routes in an application's router.
 
 import Logging
 import NIOConcurrencyHelpers

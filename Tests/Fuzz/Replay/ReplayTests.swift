@@ -1,4 +1,4 @@
-// Every test run feeds the corpus to the fuzzer's entry functions, so that bugs once found stay fixed.
+// Every test run feeds the corpus to the fuzzer's entry functions, so that no known input breaks them.
 
 import TestHelpers
 import Testing

@@ -19,8 +19,8 @@ import UnumSimulation
     return cluster.runUntilAcquainted(checkingEvery: .milliseconds(1), timeout: .seconds(5))
   }
 
-  /// The node has just refuted the other side's accusations, and refutations are rate-limited. That limit once delayed
-  /// the recovery by a whole period.
+  /// The node has just refuted the other side's accusations, and refutations are rate-limited. That limit must not
+  /// delay the recovery by a whole period.
   @Test func `a node that is paused right after a partition heals is back within 50 ms`() throws {
     for seed: UInt64 in 1...10 {
       var cluster = Cluster.acquainted(hosts: 5, settings: Settings(), seed: seed)

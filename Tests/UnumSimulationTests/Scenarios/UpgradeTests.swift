@@ -99,8 +99,8 @@ import UnumSimulation
     expectVersionsSpread("after the rollback")
   }
 
-  /// A node gossips a member's old name until the member itself has sent the new one. Nodes that received only such
-  /// gossip once kept the old name for ever.
+  /// A node gossips a member's old name until the member itself has sent the new one. A node that receives only such
+  /// gossip must not keep the old name for ever.
   @Test(arguments: [(hosts: 20, loss: 0.1), (hosts: 80, loss: 0)])
   func `every node learns the new name of a member that restarts before it is missed`(hosts: Int, loss: Double) {
     var cluster = makeCluster(hosts: hosts, loss: loss)

@@ -1,5 +1,5 @@
-// Situations in which a trial once broke a rule, mostly because the rule or the trial was wrong. A random seed stops
-// reproducing a situation when the protocol changes, so each test scripts its situation and checks it with `#require`.
+// Rare situations that a rule or a trial can easily misjudge. A random seed stops reproducing a situation when the
+// protocol changes, so each test scripts its situation and checks it with `#require`.
 //
 // `check` throws if any rule was broken. An action's first argument is a host.
 

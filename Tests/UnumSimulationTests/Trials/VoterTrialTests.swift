@@ -79,7 +79,7 @@ import UnumSimulation
     #expect(runWithKeptIdentity.violation != nil)
   }
 
-  // MARK: Seeds that once failed
+  // MARK: Seeds of rare situations
 
   /// `untimed` leaves out timed and forced writes, writes of single bits, and full batches.
   private func regressionTrial(seed: UInt64) -> Trial {
@@ -91,50 +91,50 @@ import UnumSimulation
     #expect(summary.tally.majoritiesLost == 0)
   }
 
-  /// A node ran under a voter's name, and then got its own back. The voter kept listing the duplicate, and so could not
-  /// take its seat.
+  /// A node runs under a voter's name, and then gets its own back. If the voter kept listing the duplicate, it could
+  /// not take its seat.
   @Test func `a duplicate name that was corrected is forgotten`() {
     expectRulesHold(in: regressionTrial(seed: 529))
   }
 
-  /// A member that was known only second-hand got extra pings: for each round of a wait for copies, for each ping
-  /// request, and for consensus messages.
+  /// A member that is known only second-hand must get no extra pings for the rounds of a wait for copies, for ping
+  /// requests, or for consensus messages.
   @Test(arguments: [6060, 7303, 15599, 47584])
   func `an address that has never responded gets few pings`(seed: UInt64) {
     expectRulesHold(in: regressionTrial(seed: seed))
   }
 
-  /// The rules overlooked that disks hold the initial stamp, and that late acks slow probes down.
+  /// The rules must take into account that disks hold the initial stamp, and that late acks slow probes down.
   @Test(arguments: [7782, 13802]) func `the rules raise no false alarm`(seed: UInt64) {
     expectRulesHold(in: regressionTrial(seed: seed))
   }
 
-  /// A node listed the only voter without its name, had given up asking for the name, and refused writes for ever.
+  /// A node lists the only voter without its name. If it gave up asking for the name, it would refuse writes for ever.
   @Test func `a voter whose name was never received is found`() {
     expectRulesHold(in: regressionTrial(seed: 16958))
   }
 
-  /// Each batch expired before its voter's takeover timeout, and the next batch restarted that timeout.
+  /// Each batch expires before its voter's takeover timeout, so the next batch must not restart that timeout.
   @Test func `a voter takes over although its batches expire first`() {
     expectRulesHold(in: regressionTrial(seed: 304))
   }
 
-  /// A voter lost its seat while it was cut off. Nobody wrote, so the voter never found out, and reported no problem.
+  /// A voter loses its seat while it is cut off. It must find that out although nobody writes.
   @Test func `an idle voter that has missed a round catches up`() {
     expectRulesHold(in: regressionTrial(seed: 192))
   }
 
-  /// Only the proposer knew that too many disks were lost, and followers preferred a voter that reported no problem.
+  /// Followers prefer a voter that reports no problem, so it is not enough that the proposer knows of the lost disks.
   @Test(arguments: [546, 584]) func `every voter reports that too many disks are lost`(seed: UInt64) {
     expectRulesHold(in: regressionTrial(seed: seed))
   }
 
-  /// Two voters that were cut off together showed each other as voting.
+  /// Two voters that are cut off together must not show each other as voting.
   @Test(arguments: [11, 130, 162]) func `no voter of a minority is shown as voting`(seed: UInt64) {
     expectRulesHold(in: regressionTrial(seed: seed))
   }
 
-  /// A voter sent each round to a member that it had only been told about.
+  /// A voter must not send rounds to a member that it has only been told about.
   @Test func `an address that has never responded gets no rounds, whatever its name`() {
     expectRulesHold(in: regressionTrial(seed: 86))
   }

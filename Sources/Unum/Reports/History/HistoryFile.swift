@@ -1,8 +1,8 @@
 // Keeps the history across restarts, in the file `history` of the data directory.
 //
 // The file has the entries of `/history` as JSON, and is replaced as a whole. Saving has its own thread, because on the
-// disk's thread it would delay clients' writes. We rejected appending: the file would still have to be rewritten now
-// and then, to keep it short.
+// disk's thread it would delay clients' writes. Rejected: appending, because the file would still have to be rewritten
+// now and then, to keep it short.
 
 import Dispatch
 import NIOConcurrencyHelpers

@@ -271,7 +271,7 @@ struct ConsensusFormatTests {
     }
   }
 
-  /// Builds before 0.1.0 used these tags.
+  /// Builds before 0.1.0 give these tags arguments of fixed size.
   @Test(arguments: [1, 2, 8, 9]) func `an operation with numbers of fixed size is refused, not misread`(tag: UInt8) {
     #expect(dropReason(Self.submit(operationTag: tag, Self.words(7, 7, 7))) == .unsupported)
   }
