@@ -196,7 +196,7 @@ struct AlarmFormatterTests {
     let raised = faults { $0.incompatiblePeer = IncompatiblePeer(.cluster, address) }
 
     expectAlarm(raised, .seedIncompatible, containing: "on all nodes starts a new cluster, without the value")
-    expectAlarm(raised, .seedIncompatible, containing: #"follow "Turn voters on, or rename a cluster" in"#)
+    expectAlarm(raised, .seedIncompatible, containing: #"follow "Turn voters on or off, or rename a cluster" in"#)
   }
 
   @Test func `a blocked member is blamed on UDP unless datagrams arrive with other keys`() {

@@ -363,8 +363,9 @@ RUNBOOKS = GUIDE / "Runbooks.md"
 MONITORING = GUIDE / "Monitoring.md"
 (PREPARE,) = blocks(PRODUCTION, "Prepare once")
 START_NODE, LIST_MEMBERS = blocks(PRODUCTION, "Start the cluster")
-(CONNECT_NGINX,) = blocks(PRODUCTION, "Connect the application")
+CONNECT_NGINX, START_WATCH = blocks(PRODUCTION, "Connect the application")
 INSTALL_SCRIPT, THROW, LIFT, THROW_WITH_TIMER = blocks(PRODUCTION, "Throw, verify, lift")
+MAKE_TOKEN, ADD_TOKEN, USE_TOKEN = blocks(PRODUCTION, "Give each person a token")
 (CHECK_STATUS,) = blocks(PRODUCTION, "Keep it working")
 MAINTENANCE_PAGE = "We will be back soon."
 NORMAL_PAGE = "Welcome."
@@ -393,6 +394,7 @@ def test_the_production_guide_works_from_start_to_end(network, add_host, artifac
     follow(second, THROW + LIFT)
     check_other_application_can_read_the_value(second)
     check_stopped_watch_is_reported(stopped_on=second, seen_by=first)
+    give_person_a_token(hosts)
     hand_out_and_revoke_token(hosts)
     add_prometheus(network, first, shop_folder)
     reboot_each(hosts)
@@ -402,9 +404,9 @@ def test_the_production_guide_works_from_start_to_end(network, add_host, artifac
     add_cron_lock(hosts)
     check_write_cannot_reach_wrong_cluster(first)
 
-    prepare_for_fourth_host(hosts, shop_folder)
     fourth = add_host(4)
-    start_fourth_host(fourth, first, shop_folder)
+    add_fourth_host(fourth, hosts, shop_folder)
+    check_fourth_host(fourth, first)
 
     remove_unum(second)
 
@@ -523,14 +525,14 @@ def prepare_once(artifacts, home):
 def start_cluster_with_switch(hosts, shop_folder):
     # Keep the number of commands per host from growing unnoticed.
     assert len(START_NODE) == 4
-    assert len(CONNECT_NGINX) == 5
+    assert len(CONNECT_NGINX + START_WATCH) == 5
     assert len(INSTALL_SCRIPT) == 2
 
     for host in hosts:
         copy_setup(shop_folder, host)
     run_on(hosts, START_NODE)
     follow(hosts[0], LIST_MEMBERS)
-    run_on(hosts, CONNECT_NGINX + INSTALL_SCRIPT)
+    run_on(hosts, CONNECT_NGINX + START_WATCH + INSTALL_SCRIPT)
     await_healthy(hosts[0])
 
 
@@ -555,6 +557,17 @@ def check_stopped_watch_is_reported(stopped_on, seen_by):
     stopped_on.run("systemctl stop unum-watch@maintenance")
     until(lambda: "watch_missing" in seen_by.run(f"{as_script(CHECK_STATUS)} || true"))
     stopped_on.run("systemctl start unum-watch@maintenance")
+
+
+def give_person_a_token(hosts):
+    first, *others = hosts
+    run_on([first], MAKE_TOKEN)
+    for host in others:
+        copy_between(first, host, "/root/alice.token")
+        host.run("chmod 600 /root/alice.token")
+    run_on(hosts, ADD_TOKEN)
+
+    follow(others[0], USE_TOKEN)
 
 
 def hand_out_and_revoke_token(hosts):
@@ -603,16 +616,14 @@ def reboot_each(hosts):
 
 def drill_restore(hosts):
     first, second, third = hosts
-    back_up, erase_value, check_restore = blocks(RUNBOOKS, "Drill a restore")
-    (name_unit,) = blocks(RUNBOOKS, "Name the unit")
-    (restore,) = blocks(RUNBOOKS, "Restore a backup")
+    back_up, erase_value, restore = blocks(RUNBOOKS, "Drill a restore")
 
     follow(first, back_up)
     run_on(hosts, erase_value)
-    first.run('cd /root; cp "$(ls backup-* | tail -1)" backup')
-    first.run("cd /root\n" + as_script(name_unit + restore))
+    until(lambda: first.run("unum get --cluster shop || true") == "0")
+    assert page_of(third) == MAINTENANCE_PAGE
 
-    follow(first, check_restore)
+    follow(first, restore)
     check_switch(third)
     # This line comes from the second host's watch, which has kept working through the restore.
     assert "succeeded, for the value 1" in second.journal()
@@ -642,7 +653,7 @@ def add_rollout_cluster_with_watch(hosts):
 
     # At first the watch lacks the instance's group, and says so.
     second.run("cat > /etc/default/unum-watch@rollout", input="CLUSTER_NAME=rollout\nOPTIONS=\n")
-    second.run("systemctl start unum-watch@rollout")
+    second.run("systemctl enable --now unum-watch@rollout")
     status = second.run("systemctl show -p StatusText unum-watch@rollout")
     assert "is only for the user root and the group unum-rollout" in status
 
@@ -681,46 +692,36 @@ def check_write_cannot_reach_wrong_cluster(host):
     assert host.run("unum get --cluster shop") == "0"
 
 
-def prepare_for_fourth_host(hosts, shop_folder):
-    """Follows the steps of "Add a fourth host" that come before the new host starts."""
-    raise_size = "sed -i s/^CLUSTER_SIZE=3/CLUSTER_SIZE=4/"
+def add_fourth_host(new_host, hosts, shop_folder):
+    """Follows the runbook. It copies the second host, which has a watch with a file and a drop-in of its own."""
+    make_certificate, pack, unpack, install_certificate, *_checks = blocks(RUNBOOKS, "Add or replace a host")
     for host in hosts:
-        host.run(f"{raise_size} /etc/default/unum /etc/default/unum@rollout")
-        host.run("systemctl restart unum unum@rollout")
-    run(f"{raise_size} setup/variables", cwd=shop_folder)
-    run("sed -i 's/node3/node3 node4/' setup/site.conf", cwd=shop_folder)
+        host.run("sed -i s/^CLUSTER_SIZE=3/CLUSTER_SIZE=4/ /etc/default/unum /etc/default/unum@*")
+        host.run("systemctl restart unum unum@rollout unum@reports")
+    run(as_script(make_certificate), cwd=shop_folder)
 
-    _make_ca, make_certificate = [command.line for command in PREPARE if command.line.startswith("openssl")]
-    run(make_certificate.replace("DNS:node3", "DNS:node3,DNS:node4"), cwd=shop_folder)
-    for name in "tokens", "keys":
-        current_secret = hosts[0].run(f"cat /etc/unum/{name}")
-        (shop_folder / "setup/secrets" / name).write_text(current_secret)
-
-
-def start_fourth_host(new_host, old_host, shop_folder):
+    run_on([hosts[1]], pack)
+    copy_between(hosts[1], new_host, "/root/host.tar")
     copy_setup(shop_folder, new_host)
-    run_on([new_host], START_NODE + CONNECT_NGINX + INSTALL_SCRIPT)
+    install_package, *_ = START_NODE
+    run_on([new_host], [install_package, *unpack])
+
+    for name in "tls.crt", "tls.key":
+        new_host.put(shop_folder / name, f"/root/{name}")
+    new_host.run("sed -i 's/node3/node3 node4/' /etc/nginx/conf.d/site.conf")
+    run_on([new_host], install_certificate)
+    new_host.reboot()
+
+
+def check_fourth_host(new_host, old_host):
     check_switch(new_host, cluster_size=4)
     await_healthy(new_host)
-    join_rollout_cluster(new_host, old_host)
+    until(lambda: new_host.run("cat /var/lib/unum-watch/rollout/value || true") == "1")
+    until(lambda: old_host.succeeds("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
 
     # An old host and an old client trust the new certificate, and the revoked token stays revoked.
     assert "node4 " in old_host.run("unum history --cluster shop")
     assert "refused the token" in error_of(old_host, "unum get --secrets-dir /root/writer https://node4:8443")
-
-
-def join_rollout_cluster(new_host, old_host):
-    """Follows the paragraph of Systemd.md on adding a host, whose commands are inline code."""
-    paragraphs = (GUIDE / "Systemd.md").read_text().split("\n\n")
-    (paragraph,) = [text for text in paragraphs if text.startswith("When you [add a host]")]
-    pack, *start = re.findall("`(.+?)`", paragraph)
-
-    old_host.run(f"cd /root; {pack}")
-    copy_between(old_host, new_host, "/root/rollout.tar")
-    for line in start:
-        new_host.run(f"cd /root; {line}")
-
-    until(lambda: old_host.succeeds("unum status --secrets-dir /etc/unum@rollout https://node4:8444"))
 
 
 def remove_unum(host):

@@ -24,11 +24,15 @@ pytestmark = pytest.mark.slow
 
 RUNBOOKS = GUIDE / "Runbooks.md"
 ALL_HOSTS = "node1,node2,node3"
-# The steps of the recovery, which other runbooks refer to.
-SAVE_STAMP, PREPARE, STOP, START, CHECK_STATUS, MOVE_CLIENTS = blocks(RUNBOOKS, "Recover from a lost quorum")
-CHECK_OLD, SAVE_OLD, STOP_OLD, START_NEW, WRITE_BACK, CHECK_NEW = blocks(
-    RUNBOOKS, "Turn voters on, or rename a cluster"
+(NAME_UNIT,) = blocks(RUNBOOKS, "Runbooks")
+SAVE_AGREED_STAMP, SAVE_STAMP, PREPARE, STOP, START, MOVE_CLIENTS, CHECK_STATUS = blocks(
+    RUNBOOKS, "Recover from a lost quorum"
 )
+PACK_FOR_RETURN, RETURN = blocks(RUNBOOKS, "When an old machine returns")
+CHECK_OLD, SAVE_OLD, STOP_OLD, START_NEW, WRITE_BACK, CHECK_NEW = blocks(
+    RUNBOOKS, "Turn voters on or off, or rename a cluster"
+)
+(RESTORE,) = blocks(RUNBOOKS, "Restore a backup")
 TURN_TLS_ON, CHECK_TLS = blocks(RUNBOOKS, "Turn TLS on")
 (PREPARE_ONCE,) = blocks(GUIDE / "Production.md", "Prepare once")
 MAKE_CA, MAKE_CERTIFICATE = [command for command in PREPARE_ONCE if command.line.startswith("openssl")]
@@ -55,7 +59,7 @@ class Terminal:
     def __init__(self, machine, unit):
         self.machine = machine
         machine.run("touch /root/shell-variables")
-        self.follow("Name the unit", unit=unit)
+        self.type(NAME_UNIT, unit=unit)
 
     def run(self, script, input=None):
         # Each call is a new shell, so it loads the variables from a file, and saves them again.
@@ -93,11 +97,6 @@ class Terminal:
             for name, value in values.items():
                 line = re.sub(rf"\b{name}=[\w,]+", f"{name}={value}", line)
             self.run(line)
-
-    def follow(self, heading, **values):
-        """Runs the only block of a runbook."""
-        (commands,) = blocks(RUNBOOKS, heading)
-        self.type(commands, **values)
 
     def copy(self, path, to):
         archive = self.run(f"tar -c {path} | base64")
@@ -175,14 +174,14 @@ def await_alarms_of_two_clusters(new, old):
     await_alarm(old, "seed_incompatible", remedy="key file")
 
 
-def create_new_cluster(hosts, name="shop2", prepare=PREPARE, **values):
-    """Follows steps 3 to 7 of "Recover from a lost quorum"."""
-    hosts[0].type(prepare, name=name, size=len(hosts), **values)
+def create_new_cluster(hosts, name="shop2", **values):
+    """Follows steps 3 to 8 of "Recover from a lost quorum"."""
+    hosts[0].type(PREPARE, name=name, size=len(hosts), **values)
     for host in hosts:
         hosts[0].copy(name, to=host)
         host.type(STOP)
     for host in hosts:
-        host.type(START, cluster=name)
+        host.type(START + MOVE_CLIENTS, cluster=name)
     await_healthy(hosts)
 
 
@@ -198,13 +197,11 @@ def boot(*hosts):
 
 def rejoin(returning, members):
     """Follows "When an old machine returns": the `returning` hosts join the `members` of the new cluster."""
+    name = members[0].run("echo $cluster")
+    members[0].type(PACK_FOR_RETURN)
     for host in returning:
-        host.type(STOP)
-    # The returning hosts get the full size first, because a restarted member waits for a majority of its size.
-    members[0].run("echo CLUSTER_SIZE=3 >> shop2/variables")
-    for host in returning:
-        members[0].copy("shop2", to=host)
-        host.type(START)
+        members[0].copy("new.tar", to=host)
+        host.type(NAME_UNIT + RETURN, unit=host.run("echo $unit"), cluster=name)
     # The status is not healthy until the sizes are equal.
     for host in members:
         poll(lambda: "on 3 of 3 nodes" in host.output(line_of(CHECK_STATUS)), SETTLE_TIMEOUT)
@@ -239,7 +236,7 @@ def test_recovery_from_a_lost_quorum_frees_the_lock_and_raises_the_fencing_token
     await_alarm([survivor], "no_quorum")
 
     # The saved stamp has the lease's timer, so the new cluster frees the lock.
-    survivor.type(SAVE_STAMP, unit=unit)
+    survivor.type(SAVE_STAMP)
     saved = Stamp.parse(survivor.run("cat backup"))
     assert saved.timer == Timer(milliseconds=5000, then=0)
     create_new_cluster([survivor])
@@ -265,7 +262,7 @@ def test_a_counter_survives_changes_of_voters_and_the_return_of_an_absent_voter(
     power_off(absent)
     assert first.run("unum add 1000 --timeout 20s --cluster shop") == "1000"
 
-    first.follow("Change the voters")
+    first.type(SAVE_AGREED_STAMP)
     create_new_cluster([first, second], voters="node2")
 
     # node3 returns in the old cluster, so a client that tries it first must move on to node1.
@@ -275,31 +272,36 @@ def test_a_counter_survives_changes_of_voters_and_the_return_of_an_absent_voter(
 
     # With three voters again, the cluster no longer depends on node2.
     rejoin([absent], members=[first, second])
-    first.follow("Change the voters")
+    first.type(SAVE_AGREED_STAMP)
     create_new_cluster(hosts, name="shop3", voters=ALL_HOSTS)
     power_off(second)
     assert absent.run("unum add 1 --timeout 20s --cluster shop3") == "1002"
 
 
-def restart_as_new_cluster(hosts, unit, save=SAVE_OLD, **values):
-    """Follows steps 1 to 4 of "Turn voters on, or rename a cluster". The block `save` is step 2."""
+def restart_as_new_cluster(hosts, **values):
+    """Follows "Turn voters on or off, or rename a cluster", until the new cluster has started."""
+    hosts[0].type(CHECK_OLD)
+    save_and_restart(hosts, **values)
+
+
+def save_and_restart(hosts, **values):
     first = hosts[0]
-    first.type(CHECK_OLD + save, unit=unit, **values)
+    first.type(SAVE_OLD, **values)
     for host in hosts:
         first.copy("new-variables", to=host)
-        host.type(STOP_OLD, unit=unit)
+        host.type(STOP_OLD)
     for host in hosts:
         host.type(START_NEW)
 
 
 @pytest.mark.release
 @each_unit
-def test_turning_voters_on_keeps_the_stamp_with_its_timer(start_cluster, unit):
+def test_turning_voters_on_keeps_the_stamp_with_its_timer(start_cluster):
     hosts = start_cluster()
     first, _, last = hosts
     stamp = first.run("unum set -7 --for 1h --then=-1 --wait all --etag --cluster shop")
 
-    restart_as_new_cluster(hosts, unit)
+    restart_as_new_cluster(hosts)
 
     poll(lambda: first.passes(CHECK_NEW), SETTLE_TIMEOUT)
     assert last.run("unum get --linearizable --etag --timeout 20s --cluster shop") == stamp
@@ -307,12 +309,12 @@ def test_turning_voters_on_keeps_the_stamp_with_its_timer(start_cluster, unit):
 
 @pytest.mark.release
 @each_unit
-def test_a_renamed_cluster_keeps_the_value_with_its_timer(start_cluster, unit):
+def test_a_renamed_cluster_keeps_the_value_with_its_timer(start_cluster):
     hosts = start_cluster()
     first, _, last = hosts
     first.run("unum set -7 --for 1h --then=-1 --wait all --cluster shop")
 
-    restart_as_new_cluster(hosts, unit, name="store", voters="")
+    restart_as_new_cluster(hosts, name="store", voters="")
     poll(lambda: first.passes(CHECK_NEW), SETTLE_TIMEOUT)
     first.type(WRITE_BACK + CHECK_NEW)
 
@@ -323,14 +325,13 @@ def test_a_renamed_cluster_keeps_the_value_with_its_timer(start_cluster, unit):
 
 @pytest.mark.release
 @each_unit
-def test_turning_voters_off_keeps_the_value_and_lets_a_lone_host_write(start_cluster, unit):
+def test_turning_voters_off_keeps_the_value_and_lets_a_lone_host_write(start_cluster):
     # A change of voters leaves such a variable, which a cluster without voters refuses.
     hosts = start_cluster(VOTERS=ALL_HOSTS, INITIAL_VALUE="1800000000000000.0")
     first, second, last = hosts
     first.run("unum set 1 --wait all --timeout 20s --cluster shop")
-    (save,) = blocks(RUNBOOKS, "Turn voters off")
 
-    restart_as_new_cluster(hosts, unit, save)
+    restart_as_new_cluster(hosts, voters="")
     poll(lambda: first.passes(CHECK_NEW), SETTLE_TIMEOUT)
     first.type(WRITE_BACK + CHECK_NEW)
 
@@ -360,7 +361,7 @@ def test_a_restore_keeps_the_timer_and_wins_over_a_machine_that_returns_with_lat
     back_up(first)
 
     choose_oldest_backup(first)
-    first.follow("Restore a backup")
+    first.type(RESTORE)
     boot(absent)
     await_healthy([first, second, absent])
 
@@ -431,12 +432,14 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
         first.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
     power_off(absent)
 
-    (prepare,) = blocks(RUNBOOKS, "Discard a stamp that is years ahead")
-    create_new_cluster([first, second], prepare=prepare)
-    first.follow("Restore a backup")
+    save_and_restart([first, second], name="shop2", voters="")
+    for host in first, second:
+        host.run("cluster=shop2")
+    first.await_value(0)
+    first.run(as_script(WRITE_BACK).replace("--wait 3", "--wait 2"))
     first.type(MOVE_CLIENTS)
     boot(absent)
-    await_alarms_of_two_clusters(new=[first, second], old=[absent])
+    await_alarm([first, second, absent], "seed_incompatible")
     rejoin([absent], members=[first, second])
 
     # The value has survived, and the generation is the time again.
@@ -589,7 +592,7 @@ def test_the_check_of_a_revocation_finds_the_host_that_was_off(tls_hosts):
 def test_the_check_of_a_renewal_passes_only_when_no_host_has_the_expired_certificate(start_cluster):
     hosts = start_cluster()
     first, second, last = hosts
-    install, check = blocks(RUNBOOKS, "Renew the certificate")
+    make_certificate, install, check = blocks(RUNBOOKS, "Renew the certificate")
     make_expired_certificate = Command(
         "openssl req -newkey rsa:2048 -nodes -subj /CN=unum -keyout setup/secrets/tls.key"
         " | openssl x509 -req -days 0 -CA setup/secrets/ca.crt -CAkey ca.key -out setup/secrets/tls.crt"
@@ -598,7 +601,7 @@ def test_the_check_of_a_renewal_passes_only_when_no_host_has_the_expired_certifi
     for host in hosts:
         host.type(TURN_TLS_ON)
 
-    make_certificates(hosts, [MAKE_CERTIFICATE])
+    make_certificates(hosts, make_certificate)
     first.type(install)
     second.type(install)
     poll(lambda: "certificate_expiring on node3" in first.output(line_of(check)), SETTLE_TIMEOUT)
@@ -612,12 +615,12 @@ def test_the_check_of_a_renewal_passes_only_when_no_host_has_the_expired_certifi
 @each_unit
 def test_hosts_trust_each_other_at_each_step_of_replacing_the_ca(tls_hosts):
     first = tls_hosts[0]
-    steps, check_new_certificate, remove_old_ca = blocks(RUNBOOKS, "Replace the CA")
+    make_new_ca, steps, check_new_certificate, remove_old_ca = blocks(RUNBOOKS, "Replace the CA")
     first.run("cp /etc/$unit/tls.crt old.crt")
     verify_old_certificate = "openssl verify -CAfile /etc/$unit/ca.crt old.crt"
     assert first.succeeds(verify_old_certificate)
 
-    make_certificates(tls_hosts)
+    make_certificates(tls_hosts, make_new_ca)
     assert not first.passes(check_new_certificate)
     for step in steps:
         for host in tls_hosts:
@@ -637,7 +640,8 @@ def test_hosts_trust_each_other_at_each_step_of_replacing_the_ca(tls_hosts):
 @each_unit
 def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_token(start_cluster, add_host):
     first, second, old = start_cluster(VOTERS=ALL_HOSTS)
-    pack, start, status_check, revocation_check = blocks(RUNBOOKS, "Replace a host")
+    # The blocks about a certificate are for an added host, which test_package.py sets up.
+    _, pack, unpack, _, status_check, revocation_check = blocks(RUNBOOKS, "Add or replace a host")
     first.run("unum set 7 --timeout 20s --cluster shop")
 
     # Revoke a token while the old host is off.
@@ -654,7 +658,8 @@ def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_to
         host.run("sed s/10.0.0.3/10.0.0.4/ /etc/hosts > hosts; cat hosts > /etc/hosts")
     first.type(pack)
     first.copy("host.tar", to=new)
-    new.type(start)
+    new.type(unpack)
+    new.machine.reboot()
 
     poll(lambda: new.passes(status_check), SETTLE_TIMEOUT)
     for host in first, second, new:
