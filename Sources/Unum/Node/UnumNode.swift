@@ -16,7 +16,7 @@ public final class UnumNode: Service {
   /// The settings of a node.
   public typealias Configuration = NodeConfiguration
 
-  /// The version of Unum, as in the log's first line. `deploy/docs/Compatibility.md` says what each number promises.
+  /// The version of Unum, as in the log's first line. `deploy/docs/Compatibility.md` says what a release may change.
   public static let version = Release.version
 
   /// The error of a wait that ended early, because the node stopped or the waiting service was told to stop.

@@ -1,7 +1,7 @@
 // Which nodes a command asks, for which cluster, and with which secrets. This is the only place that decides.
 //
 // A target is a function of the command's flags, its variables and the systemd units' files. Each value keeps its
-// origin, so that an error can name the place to change. "How a command finds its node" in the guide has the order.
+// origin, so that an error can name the place to change. "Choose a node" in the guide has the order.
 
 import Unum
 

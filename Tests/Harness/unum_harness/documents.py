@@ -45,7 +45,7 @@ VARYING_PATTERNS = [
     r"(?<=Speed )[\d.]+",  # The simulator's speed.
 ]
 # Blocks in these languages are not run. Any other language is an error, so that a typo cannot hide commands.
-IGNORED_LANGUAGES = "text swift python yaml ini promql crontab nginx caddy haproxy mermaid".split()
+IGNORED_LANGUAGES = "text swift python yaml ini promql crontab nginx caddy mermaid".split()
 
 
 @dataclasses.dataclass
@@ -109,6 +109,10 @@ def _sections(path: Path) -> Iterator[Section]:
     for start, end in itertools.pairwise([*starts, len(tokens)]):
         # A heading's text is in the token after `heading_open`.
         yield Section(heading=tokens[start + 1].content, tokens=tokens[start:end])
+
+
+def headings(path: Path) -> list[str]:
+    return [section.heading for section in _sections(path)]
 
 
 def _find_section(path: Path, heading: str) -> Section:

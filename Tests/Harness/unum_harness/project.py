@@ -7,6 +7,7 @@ import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 PLANTED_BUGS = ROOT / "Tests/System/planted_bugs"
+HAPROXY_RECIPE = ROOT / "deploy/examples/haproxy-balancer/haproxy.cfg"
 PROGRAM = os.path.abspath(os.environ.get("UNUM_BIN") or ROOT / ".build/debug/unum")
 SIMULATOR = os.path.join(os.path.dirname(PROGRAM), "unum-sim")
 # Whether the program is the release build that we ship, which `.ci/run dockerfile` puts into .build-shipped.

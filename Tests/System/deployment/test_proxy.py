@@ -10,7 +10,7 @@ import httpx_sse
 import pytest
 
 from unum_harness.commands import require_tool, run
-from unum_harness.documents import GUIDE, code_samples
+from unum_harness.project import HAPROXY_RECIPE
 from unum_harness.tools.strace import FOREVER, syncs_take
 from unum_harness.waiting import until
 
@@ -55,7 +55,7 @@ def resolvable_hosts():
 @pytest.fixture
 def client(network, nodes, resolvable_hosts, tmp_path):
     """Starts HAProxy, and returns a client of it that sends the token."""
-    (recipe,) = code_samples(GUIDE / "Proxies.md", "haproxy")
+    recipe = HAPROXY_RECIPE.read_text()
     (tmp_path / "haproxy.cfg").write_text(recipe.replace("/etc/haproxy", str(tmp_path)))
     host = network.join("10.0.0.100/24")
     host.set_names({f"node{number}": [f"10.0.0.{number}"] for number in resolvable_hosts})

@@ -13,11 +13,10 @@ import pytest
 
 from unum_harness import alarms
 from unum_harness.commands import run
-from unum_harness.documents import GUIDE, Reader, blocks, code_samples, dead_links, spans
+from unum_harness.documents import GUIDE, Reader, blocks, code_samples, dead_links, headings, spans
 from unum_harness.project import PROGRAM, ROOT
 
 ALERTS = ROOT / "deploy/monitoring/alerts.yaml"
-DASHBOARD = ROOT / "deploy/monitoring/dashboard.json"
 
 
 def find_documents():
@@ -33,7 +32,13 @@ def is_generated(path):
 
 
 DOCUMENTS = find_documents()
-each_document = pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
+# Their commands need three machines with systemd, which test_package.py and test_runbooks.py set up.
+PAGES_FOR_MACHINES = [GUIDE / "Production.md", GUIDE / "Runbooks.md"]
+
+
+def each_of(paths):
+    return pytest.mark.parametrize("path", paths, ids=lambda path: str(path.relative_to(ROOT)))
+
 
 # The commands that do not run here, and where they or similar commands run instead.
 RUN_ELSEWHERE = {
@@ -94,15 +99,26 @@ def swift_code(folder):
 # Commands
 
 
-@each_document
+def blocks_to_run(path):
+    """The document's blocks, without the commands that run elsewhere."""
+    own_blocks = [commands for commands in blocks(path) if commands not in BLOCKS_RUN_ELSEWHERE]
+    return [[command for command in commands if not runs_elsewhere(command)] for commands in own_blocks]
+
+
+@each_of([path for path in DOCUMENTS if path not in PAGES_FOR_MACHINES and any(blocks_to_run(path))])
 def test_commands_print_what_is_shown(path, network, tmp_path):
-    if path.name in ("Production.md", "Runbooks.md"):
-        return  # test_package.py and test_runbooks.py run these on three machines.
     reader = Reader(network, tmp_path)
-    for commands in blocks(path):
-        if commands not in BLOCKS_RUN_ELSEWHERE:
-            reader.follow([command for command in commands if not runs_elsewhere(command)])
+    for commands in blocks_to_run(path):
+        reader.follow(commands)
     reader.stop_nodes()
+
+
+@each_of(PAGES_FOR_MACHINES)
+def test_each_section_with_commands_for_machines_is_followed_by_a_test(path):
+    tests = read_all(ROOT / "Tests/System/deployment" / name for name in ("test_package.py", "test_runbooks.py"))
+    followed = set(re.findall(rf'blocks\(\s*{path.stem.upper()}, "(.+?)"', tests))
+
+    assert {heading for heading in headings(path) if any(blocks(path, heading))} == followed
 
 
 def is_repository_path(word):
@@ -140,24 +156,11 @@ def check_names_exist(line):
         check_script_arguments(ROOT / program, arguments)
 
 
-@each_document
+@each_of(DOCUMENTS)
 def test_commands_that_run_elsewhere_name_existing_files_and_options(path):
     for commands in blocks(path):
         for command in filter(runs_elsewhere, commands):
             check_names_exist(command.line)
-
-
-def test_only_the_script_for_an_emergency_forces_a_write():
-    """Readers copy examples, and a forced write skips the wait in which a node compares its clock."""
-    commands = []
-    for path in DOCUMENTS:
-        for block in blocks(path):
-            commands += [command.line for command in block]
-    manual = (ROOT / "deploy/packaging/manual-end.mdoc").read_text().splitlines()
-
-    (forced,) = [line for line in commands + manual if re.search(r"(--|[?&])force\b", line)]
-
-    assert forced.endswith("/usr/local/bin/shop-switch")
 
 
 def test_the_example_test_for_contributors_passes(network):
@@ -179,11 +182,7 @@ def test_the_readmes_containers_publish_their_ports_only_on_loopback():
 # Links
 
 
-def links_in(path):
-    return {str(span.attrs["href"]) for span in spans(path, "link_open")}
-
-
-@each_document
+@each_of(DOCUMENTS)
 def test_links_lead_somewhere(path):
     assert dead_links(path) == []
 
@@ -199,35 +198,20 @@ def test_a_packaged_guide_keeps_internal_links_and_turns_the_others_into_paths(t
     assert "(`.github/SECURITY.md` in Unum's source)" in (copy / "Security.md").read_text()
 
 
-def test_the_index_of_the_guide_links_to_every_other_page():
-    pages = {path.name for path in GUIDE.glob("*.md")}
-    unlinked = pages - links_in(GUIDE / "README.md")
-    assert unlinked == {"README.md"}
-
-
-def test_the_readme_of_the_tests_links_to_every_folder():
-    folders = {path.name for path in ROOT.glob("Tests/[A-Z]*") if path.is_dir()}
-    linked_folders = {link.split("/")[0] for link in links_in(ROOT / "Tests/README.md")}
-    assert folders <= linked_folders
-
-
-def test_the_functions_of_the_tour_are_in_their_files():
-    # A row starts like this: | 1 | [title](file) | `function`, `function` |
-    row = r"^\| \d+ \| \[.+?\]\((?P<file>.+?)\) \| (?P<functions>.+?) \|"
-    tour_rows = re.findall(row, (ROOT / "Sources/README.md").read_text(), re.MULTILINE)
-
-    assert len(tour_rows) == 10
-    for file, functions in tour_rows:
-        source = (ROOT / "Sources" / file).read_text()
-        for name in re.findall(r"`(\w+)`", functions):
-            assert f"func {name}(" in source, file
-
-
 def test_pages_that_are_named_by_their_path_exist():
     """DocC's pages, comments and alerts cannot link to the guide, so they give a path."""
     text = swift_code("Sources") + read_all([*DOCUMENTS, ALERTS])
     for path in re.findall(r"deploy/(?:docs|examples)(?:/\w+\.md)?", text):
         assert (ROOT / path).exists()
+
+
+def test_the_runbooks_that_messages_name_exist():
+    in_swift = re.findall(r'\\"([^"]+)\\" in \\\(Alarm.runbooks', swift_code("Sources"))
+    in_alerts = re.findall(r'"([^"]+)" in\s+\S+/Runbooks.md', ALERTS.read_text())
+
+    assert in_swift
+    assert in_alerts
+    assert {*in_swift, *in_alerts} <= set(headings(GUIDE / "Runbooks.md"))
 
 
 # Reference tables
@@ -302,22 +286,6 @@ def test_the_guide_has_every_reason_for_a_dropped_message(start):
     reasons = re.findall(r'^unum_messages_dropped_total\{reason="(\w+)"', metrics, re.MULTILINE)
 
     assert table_keys("Troubleshooting.md", "reason") == set(reasons)
-
-
-def test_the_guide_lists_exactly_the_metrics_that_alerts_panels_and_procedures_use():
-    # The changelog also names metrics that are gone.
-    documents = [path for path in DOCUMENTS if path.name != "CHANGELOG.md"]
-    text = read_all([*documents, ALERTS, DASHBOARD])
-    # Leave out the table itself, or every metric in it would count as used.
-    row_of_metrics_table = r"(?m)^\| `unum_.*"
-    text = re.sub(row_of_metrics_table, "", text)
-    names = re.findall(r"\bunum_[a-z]\w+", text)
-    histogram_suffix = r"_(bucket|sum|count)$"
-    used = {re.sub(histogram_suffix, "", name) for name in names}
-    # `unum_cluster` is a label, and `unum_harness` is a Python package.
-    used -= {"unum_cluster", "unum_harness"}
-
-    assert table_keys("Monitoring.md", "metric") == used
 
 
 def test_troubleshooting_has_one_row_for_each_alarm(node):

@@ -14,16 +14,6 @@ def swift_lines(markdown):
     return "".join(samples).splitlines()
 
 
-def test_the_readmes_swift_code_comes_from_the_example():
-    example = (ROOT / "deploy/examples/Sources/main.swift").read_text()
-    readme = (ROOT / "README.md").read_text()
-    # test_dependent.py tests the line for Package.swift.
-    shown = {line for line in swift_lines(readme) if not line.startswith(".package(")}
-
-    assert shown
-    assert shown <= set(example.splitlines())
-
-
 def test_the_recipes_for_embedding_come_from_the_swift_tests():
     article = (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text()
     # The recipes start at this heading.

@@ -1,4 +1,4 @@
-"""The README's commands for containers print what it shows. They use the ports 8080 to 8084 of this machine."""
+"""The documents' first commands for containers print what is shown. They use the ports 8080 to 8084 of this machine."""
 
 import re
 import subprocess
@@ -6,12 +6,13 @@ import subprocess
 import pytest
 
 from unum_harness.commands import run, try_run
-from unum_harness.documents import blocks
+from unum_harness.documents import GUIDE, blocks
 from unum_harness.project import ROOT
 from unum_harness.waiting import until
 
 (LOCAL,), *_ = blocks(ROOT / "README.md")
-(BUILD, LOCAL_IN_CONTAINER), START, SESSION, POWER_CUT, LAST_BLOCK = blocks(ROOT / "README.md", "In containers")
+(_, LOCAL_IN_CONTAINER), *_ = blocks(GUIDE / "Containers.md")
+(BUILD, *START), SESSION, POWER_CUT, LAST_BLOCK = blocks(ROOT / "README.md", "In containers")
 KILL_ALL, START_ALL, READ_AGAIN = POWER_CUT
 CLEAN_UP, CHAOS = LAST_BLOCK
 

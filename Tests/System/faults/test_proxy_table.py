@@ -23,8 +23,8 @@ import pytest
 from unum_harness.certificates import client_context
 from unum_harness.client import ACCEPT_JSON, Connection
 from unum_harness.commands import ExitStatus, unum_command
-from unum_harness.documents import GUIDE, code_samples
 from unum_harness.hosts.production import PROXY_NAME, Production
+from unum_harness.project import HAPROXY_RECIPE
 from unum_harness.rules import Judge, require
 from unum_harness.tools.proxies import Caddy, HAProxy, Nginx
 from unum_harness.waiting import DEFAULT_TIMEOUT, repeating, until
@@ -55,8 +55,7 @@ MAXIMUM_ADDS = 31
 
 
 def recipe():
-    (text,) = code_samples(GUIDE / "Proxies.md", "haproxy")
-    return text
+    return HAPROXY_RECIPE.read_text()
 
 
 def haproxy(cluster):

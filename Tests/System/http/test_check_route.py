@@ -99,7 +99,7 @@ def test_a_check_needs_the_read_token(start):
 
 def start_proxy(proxy, host, site):
     """Serves the directory `site` on port 80, with the guide's snippet for this proxy."""
-    guide = (ROOT / "deploy/docs/HTTP.md").read_text()
+    guide = (ROOT / "deploy/docs/Proxies.md").read_text()
     snippet = re.search(rf"```{proxy}\n(?P<code>.*?)```", guide, re.DOTALL)["code"]
     # Operators replace the address with a host name, which the node does not know as its own.
     host.set_names({"unum.internal": [host.address]})

@@ -1,7 +1,7 @@
 """What releases have promised: their data directories, and the names of metrics, routes, commands and settings.
 
 Dashboards and scripts depend on the names. The lists must equal what the program has, so each new name is promised on
-purpose. Remove a name only as the guide's page on compatibility allows.
+purpose. Remove a name only where users gain, and put the upgrade step into the changelog.
 """
 
 import collections

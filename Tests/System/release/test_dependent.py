@@ -1,4 +1,4 @@
-"""An application in a folder of its own depends on a tagged copy of Unum, with the line that the README shows.
+"""An application in a folder of its own depends on a tagged copy of Unum, with the line that Embedding.md shows.
 
 SwiftPM treats a dependency by version more strictly than one by path, which `test_example.py` uses. The folder
 stays between runs, so that only what has changed is compiled again.
@@ -21,18 +21,19 @@ pytestmark = pytest.mark.builds
 FOLDER = ROOT / ".build-platforms/dependent"
 REPOSITORY = FOLDER / "unum.git"
 APPLICATION = FOLDER / "application"
-# The README's line `.package(url: "…", from: "1.2.3")`.
-README_DEPENDENCY = re.search(
-    r'(?m)^\.package\(url: "(?P<url>.+?)", from: "(?P<major_minor>\d+\.\d+)\..*', (ROOT / "README.md").read_text()
+# The article's line `.package(url: "…", from: "1.2.3")`.
+DEPENDENCY = re.search(
+    r'(?m)^\.package\(url: "(?P<url>.+?)", from: "(?P<major_minor>\d+\.\d+)\..*',
+    (ROOT / "Sources/Unum/Unum.docc/Embedding.md").read_text(),
 )
 
 
 def swift(command, *arguments):
-    """Runs SwiftPM as a user does. Git finds the copy at the README's address, and no shared cache learns of it."""
+    """Runs SwiftPM as a user does. Git finds the copy at the article's address, and no shared cache learns of it."""
     variables = os.environ | {
         "GIT_CONFIG_COUNT": "1",
         "GIT_CONFIG_KEY_0": f"url.{REPOSITORY}.insteadOf",
-        "GIT_CONFIG_VALUE_0": README_DEPENDENCY["url"],
+        "GIT_CONFIG_VALUE_0": DEPENDENCY["url"],
     }
     own_caches = ["--disable-dependency-cache", "--security-path", FOLDER / "security"]
     return run(["swift", command, *own_caches, *arguments], timeout=None, cwd=APPLICATION, env=variables)
@@ -40,7 +41,7 @@ def swift(command, *arguments):
 
 def tag_working_tree():
     """Returns the new version. Each run has a greater one, because SwiftPM refuses a tag that has moved."""
-    version = f"{README_DEPENDENCY['major_minor']}.{int(time.time())}"
+    version = f"{DEPENDENCY['major_minor']}.{int(time.time())}"
     run(["git", "init", "--quiet", "--bare", REPOSITORY])
     git = ["git", "--git-dir", REPOSITORY, "--work-tree", ROOT]
     author = ["-c", "user.name=test", "-c", "user.email=test@example.org"]
@@ -52,10 +53,10 @@ def tag_working_tree():
 
 @pytest.fixture(scope="module", autouse=True)
 def application():
-    """The example, with the README's line in place of its path."""
+    """The example, with the article's line in place of its path."""
     shutil.copytree(ROOT / "deploy/examples/Sources", APPLICATION / "Sources", dirs_exist_ok=True)
     manifest = (ROOT / "deploy/examples/Package.swift").read_text()
-    manifest = re.sub(r'\.package\(name: "unum", path: .*', README_DEPENDENCY.group(), manifest)
+    manifest = re.sub(r'\.package\(name: "unum", path: .*', DEPENDENCY.group(), manifest)
     (APPLICATION / "Package.swift").write_text(manifest)
     version = tag_working_tree()
     swift("package", "update")

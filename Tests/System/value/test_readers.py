@@ -1,4 +1,4 @@
-"""What each kind of read returns in each state of a node. The expected results are the table in Limits.md."""
+"""What each kind of read returns in each state of a node. The expected results are the table in Readiness.md."""
 
 import pytest
 
@@ -156,7 +156,7 @@ def split_row(line):
 
 def documented_results():
     """The table's cells, by state and then by reader. A column's heading may name several readers."""
-    document = (ROOT / "deploy/docs/Limits.md").read_text()
+    document = (ROOT / "deploy/docs/Readiness.md").read_text()
     [table] = [paragraph for paragraph in document.split("\n\n") if paragraph.startswith("| the node |")]
     header, _separator, *rows = table.splitlines()
     _, *headings = split_row(header)
