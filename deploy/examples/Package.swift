@@ -5,7 +5,7 @@ let package = Package(
   name: "example",
   platforms: [.macOS("26.0")],
   dependencies: [
-    // Your own package names Unum's repository and a version here, as Unum's README shows.
+    // Your own package names Unum's repository and a version here, as Unum's Embedding.md shows.
     .package(name: "unum", path: "../..", traits: []),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),

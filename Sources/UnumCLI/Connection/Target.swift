@@ -2,6 +2,10 @@
 //
 // A target is a function of the command's flags, its variables and the systemd units' files. Each value keeps its
 // origin, so that an error can name the place to change. "Choose a node" in the guide has the order.
+//
+// A command trusts the node's variables that it finds, although another program may use `CLUSTER_NAME` or `HTTP_ADDR`
+// too. The user must then give `--cluster`, or set `UNUM_ADDR`. A sidecar sees none of the node's variables, so it
+// needs `UNUM_ADDR`, `--cluster` and its own token.
 
 import Unum
 

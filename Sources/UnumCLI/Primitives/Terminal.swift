@@ -41,6 +41,7 @@ enum Terminal {
   static func printError(_ text: String, level: Logger.Level = .error) {
     switch logFormat.withLockedValue({ $0 }) {
     case .json:
+      // Scripts find the reason of a failed start by this event.
       makeLogger(LogSettings(level: level, format: .json)).log(level: level, "\(text)", metadata: ["event": "failed"])
     case .text:
       let log = LogWriter.standardError

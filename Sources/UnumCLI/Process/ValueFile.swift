@@ -1,8 +1,12 @@
 // The file of `unum watch --file`, with the value on one line. A new file is renamed over the old one, so readers
 // always find a whole value. Where a rename is impossible, or would change the owner, the file is written in place.
 //
+// A reader with inotify must watch the directory. Given the file's path, watchfiles 1.3.0 sees only the first change,
+// and Python's watchdog 7.1.1 never reports "modified".
+//
 // Foundation's atomic write would sync before the rename, so a busy disk would delay the value. We sync afterwards.
-// The file is polled, because inotify misses a moved directory and changes on a network file system.
+// The file is polled, because inotify misses a moved directory and changes on a network file system. We do not notice
+// if only the files of the `--exec` command are lost.
 //
 // An error is reported once for each cause, and the next poll tries again. The command of `--exec` runs even if the
 // file cannot be written, because it may be needed most when the disk is full.

@@ -27,6 +27,9 @@ final class Watchdog: Sendable {
   let groupID: Int32
   /// The name of a variable for the command's environment, by which the watchdog finds orphans in other process groups.
   /// The name is unique to the run, so that a nested `unum lock` does not overwrite the outer lock's marker.
+  ///
+  /// A daemon that overwrites its environment with a process title, as nginx does, can escape in its first second,
+  /// before we have told the watchdog of it.
   let marker = "UNUM_RUN_\(UInt64.random(in: .min ... .max))"
   private let processID: Int32
   private let pipe: FileDescriptor

@@ -9,7 +9,8 @@ struct AddressSurvey {
   /// How many connected nodes list each member as active.
   private var listings: [Member.Identity: Int] = [:]
 
-  /// The members of a small, sound cluster hear each other more often than this, and so rank as equals.
+  /// The members of a small, sound cluster hear each other more often than this, and so rank as equals. In a large
+  /// cluster a longer silence is normal, so only a status from each address alone tests all links.
   private static let silenceStep: Duration = .seconds(5)
 
   init(of nodes: [Endpoint]) {

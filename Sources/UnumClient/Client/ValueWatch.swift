@@ -179,7 +179,8 @@ private final class WatchConnections: Sendable {
   private static let tick: TimeAmount = .milliseconds(250)
 
   /// How often a watch that follows a cut-off or unready node seeks a better one. Looking more often would not help,
-  /// because nodes need that long to notice a fault.
+  /// because nodes need that long to notice a fault. Each try opens a second stream, which needs a free slot among the
+  /// node's `--watchers`.
   private static let candidateInterval: TimeAmount = .seconds(2)
 
   /// Yields whenever there may be an event.

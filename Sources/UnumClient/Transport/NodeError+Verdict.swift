@@ -9,7 +9,8 @@ extension NodeError {
     case unreachable
     /// The node belongs to another cluster.
     case otherCluster
-    /// The node refuses this client. Another node may have other tokens.
+    /// The node refuses this client. Another node may have other tokens. So a call goes on to the next address, and a
+    /// revoked token still works if a cut-off node there has the old file.
     case denied
     /// The node's stamp is older than the one that the client has seen.
     case behind

@@ -3,6 +3,9 @@
 // An open stream does not prove that, because the kernel of a hung or paused process keeps acknowledging our bytes. So
 // a watch may promise heartbeats, and then counts only while they arrive. Opening a stream is no heartbeat: a watch
 // whose output hangs may still reconnect in the background.
+//
+// Any reader may use any name. A balancer may pass a watch's heartbeats to another node than its stream, which raises a
+// false `watch_missing` and fails a wait for all.
 
 import Unum
 import UnumCore

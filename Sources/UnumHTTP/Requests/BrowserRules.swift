@@ -10,8 +10,8 @@
 // rules.
 //
 // In Firefox and Safari a page can change its User-Agent, but it cannot suppress Accept-Language. So a request with
-// that field may come from a page, and must use one of the node's allowed host names. Node.js and Deno send the field
-// too, so `mayBeDisguisedPage` makes this guess as seldom as it can.
+// that field may come from a page, and must use one of the node's allowed host names. Node.js 26, Deno and apps on
+// Apple's systems send the field too, so `mayBeDisguisedPage` makes this guess as seldom as it can.
 //
 // Rejected: refusing all writes with GET, because users expect `GET /set/5` to work. Also rejected: relying on CORS
 // alone, because a browser checks CORS only after it has sent a simple request, when the write is done.

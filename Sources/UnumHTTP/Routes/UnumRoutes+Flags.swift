@@ -81,6 +81,9 @@ extension UnumRoutes {
   }
 
   /// The path at which a browser learns of changes; nil if that needs a token, which an EventSource cannot send.
+  ///
+  /// OpenFeature's web provider 0.4.2 fetches the flags only once for each event. If a balancer sends that fetch to a
+  /// node that is behind, the browser keeps an old flag.
   private func streamPath(for request: RouteRequest) -> String? {
     guard allowsWithoutToken(Route.watch.specification.rights) else { return nil }
     return request.prefix + "/watch?flags"

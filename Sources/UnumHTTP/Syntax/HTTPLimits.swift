@@ -83,7 +83,8 @@ package struct HTTPLimits: Sendable {
   let share: Int
 
   /// Fits the limits into the available file descriptors. If connections used up all of them, the system would refuse
-  /// to accept the next one, and that client would never learn why.
+  /// to accept the next one, and that client would never learn why. With 1,024 open files, clients get about 600
+  /// connections and 200 streams.
   init(openFiles: Int, watchers requestedWatchers: Int, share: Int?) {
     self.openFiles = openFiles
     let filesForNode = Self.reservedFiles + Notifier.idleConnectionLimit(openFiles: openFiles)

@@ -2,6 +2,9 @@
 //
 // `StampFile.check` only reads, so it misses those faults. The probe has its own file and thread, so its errors only
 // raise an alarm, and no write waits for it.
+//
+// Commands write to other nodes first while this one has the alarm. If a write is the first to meet a hung disk, the
+// alarm takes about 15 s, and writes fail here meanwhile.
 
 import NIOConcurrencyHelpers
 import SystemPackage

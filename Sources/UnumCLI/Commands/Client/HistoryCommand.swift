@@ -1,7 +1,7 @@
 // `unum history`: who wrote what, when, and what was overwritten.
 //
 // Only the node that accepted a write knows who sent the write and whether it was overwritten. The command therefore
-// asks all members.
+// asks all members. With tokens, it sends its admin token to each of them.
 
 import ArgumentParser
 import Unum

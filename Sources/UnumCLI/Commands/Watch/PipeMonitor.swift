@@ -1,6 +1,7 @@
 // Notices that the reader of a watch's output hangs. No write would show that, because a pipe holds thousands of values.
 //
 // The monitor looks for progress, not for an empty pipe: under steady writes, a slow reader may never empty the pipe.
+// It sees only the first reader of a pipeline.
 
 import SystemPackage
 

@@ -22,6 +22,7 @@ struct WatchHealth: Sendable {
 
   /// Whether this process has acted on a value. Until then it sends no heartbeats, or a watch that dies in each run and
   /// is restarted would count as running. After a restart, the previous process's last heartbeat covers the first run.
+  /// That gives the run about 30 s; a longer one raises `watch_missing` until it has succeeded.
   static var hasSucceeded: Bool { isSuccessReported.withLockedValue { $0 } }
 
   init(watch: PersistentWatch, file: ValueFile?, command: ExecRunner?) {

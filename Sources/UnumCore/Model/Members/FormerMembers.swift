@@ -7,6 +7,9 @@
 // Members that outlived our orderly stop may have been retired or recreated since, which must not fail every wait for
 // an hour. So any newcomer takes the place of one, and if we find the cluster running, we rely on its members' counts.
 //
+// A member is lost from the count if no disk has it, and no running node that states a `NodeCount` has seen it go. That
+// happens if the others were all replaced since, or were killed within 0.1 s of its joining.
+//
 // Rejected: relying on them for all members. They may never have met one that died.
 
 /// The members that this node has known, and no longer lists.
