@@ -24,15 +24,6 @@ extension Settings {
   }
 }
 
-extension NetworkConditions {
-  /// A LAN that loses this share of its datagrams.
-  static func lan(loss: Double) -> NetworkConditions {
-    var conditions = NetworkConditions.lan
-    conditions.loss = loss
-    return conditions
-  }
-}
-
 /// Seed lists. Each inner array stands for one DNS name, and holds the hosts that the name resolves to.
 extension [[Int]] {
   /// One name for each of these hosts.

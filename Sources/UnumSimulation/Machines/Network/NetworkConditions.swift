@@ -32,6 +32,13 @@ package struct NetworkConditions: Equatable, Sendable {
   /// A quiet local network: 0.3 to 1 ms one way, nothing lost.
   package static let lan = NetworkConditions()
 
+  /// A LAN that loses this share of its datagrams.
+  package static func lan(loss: Double) -> NetworkConditions {
+    var conditions = NetworkConditions.lan
+    conditions.loss = loss
+    return conditions
+  }
+
   /// Conditions without faults or delay, to which faults are added.
   package static var none: NetworkConditions {
     var conditions = NetworkConditions()
