@@ -28,7 +28,7 @@ ALL_HOSTS = "node1,node2,node3"
 SAVE_AGREED_STAMP, SAVE_STAMP, PREPARE, STOP, START, MOVE_CLIENTS, CHECK_STATUS = blocks(
     RUNBOOKS, "Recover from a lost quorum"
 )
-PACK_FOR_RETURN, RETURN = blocks(RUNBOOKS, "When an old machine returns")
+COLLECT_FOR_RETURN, RETURN = blocks(RUNBOOKS, "When an old machine returns")
 CHECK_OLD, SAVE_OLD, STOP_OLD, START_NEW, WRITE_BACK, CHECK_NEW = blocks(
     RUNBOOKS, "Turn voters on or off, or rename a cluster"
 )
@@ -197,11 +197,11 @@ def boot(*hosts):
 
 def rejoin(returning, members):
     """Follows "When an old machine returns": the `returning` hosts join the `members` of the new cluster."""
-    name = members[0].run("echo $cluster")
-    members[0].type(PACK_FOR_RETURN)
+    members[0].type(COLLECT_FOR_RETURN)
     for host in returning:
-        members[0].copy("new.tar", to=host)
-        host.type(NAME_UNIT + RETURN, unit=host.run("echo $unit"), cluster=name)
+        host.run(f"cluster={members[0].run('echo $cluster')}")
+        members[0].copy("new", to=host)
+        host.type(RETURN)
     # The status is not healthy until the sizes are equal.
     for host in members:
         poll(lambda: "on 3 of 3 nodes" in host.output(line_of(CHECK_STATUS)), SETTLE_TIMEOUT)
@@ -249,6 +249,10 @@ def test_recovery_from_a_lost_quorum_frees_the_lock_and_raises_the_fencing_token
     await_alarms_of_two_clusters(new=[survivor], old=lost)
     assert lost[0].take_fencing_token() < first_new_token
     assert "refused the token" in survivor.output("unum set 1 --secrets-dir /etc/$unit node2")
+
+    # Without the new cluster's files, an old voter must stay stopped.
+    assert not lost[0].succeeds(f"( {as_script(RETURN)} )")
+    assert lost[0].output("systemctl is-active $unit") == "inactive"
 
     rejoin(lost, members=[survivor])
     assert lost[1].take_fencing_token() > first_new_token
@@ -430,6 +434,7 @@ def test_a_stamp_that_is_years_ahead_does_not_return_with_an_old_machine(start_c
     has_watch = unit == "unum"
     if has_watch:
         first.run("echo OPTIONS= > /etc/default/unum-watch@file; systemctl start unum-watch@file")
+    assert "on 3 of 3 nodes" in first.output(line_of(CHECK_OLD))
     power_off(absent)
 
     save_and_restart([first, second], name="shop2", voters="")
@@ -641,12 +646,17 @@ def test_hosts_trust_each_other_at_each_step_of_replacing_the_ca(tls_hosts):
 def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_token(start_cluster, add_host):
     first, second, old = start_cluster(VOTERS=ALL_HOSTS)
     # The blocks about a certificate are for an added host, which test_package.py sets up.
-    _, pack, unpack, _, status_check, revocation_check = blocks(RUNBOOKS, "Add or replace a host")
+    _, pack, unpack, _, status_check = blocks(RUNBOOKS, "Add or replace a host")
     first.run("unum set 7 --timeout 20s --cluster shop")
+
+    # The new host needs a watch's variables, and the drop-in that starts an application after its watch.
+    own_files = "/etc/default/unum-watch@file /etc/systemd/system/shop.service.d/after-watch.conf"
+    first.run(f"mkdir /etc/systemd/system/shop.service.d; touch {own_files}")
 
     # Revoke a token while the old host is off.
     first.run("umask 077; grep ^write /etc/$unit/tokens > revoked")
-    assert not first.prints_as_shown(revocation_check)
+    read_with_old_token = "unum get --cluster shop --token-file revoked"
+    assert first.succeeds(read_with_old_token)
     power_off(old)
     for host in first, second:
         host.run("sed -i /^write/d /etc/$unit/tokens")
@@ -661,10 +671,11 @@ def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_to
     new.type(unpack)
     new.machine.reboot()
 
+    assert new.succeeds(f"ls {own_files}")
     poll(lambda: new.passes(status_check), SETTLE_TIMEOUT)
     for host in first, second, new:
         first.copy("revoked", to=host)
-        poll(lambda: host.prints_as_shown(revocation_check))
+        poll(lambda: "refused the token" in host.output(read_with_old_token))
     # Without the first host, a write needs the new host's vote.
     power_off(first)
     assert new.run("unum add 1 --timeout 20s --cluster shop") == "8"
