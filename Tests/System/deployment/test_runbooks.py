@@ -202,6 +202,8 @@ def rejoin(returning, members):
         host.run(f"cluster={members[0].run('echo $cluster')}")
         members[0].copy("new", to=host)
         host.type(RETURN)
+        assert host.run("cat /etc/$unit/tokens") == members[0].run("cat /etc/$unit/tokens")
+        assert not host.succeeds("ls new")
     # The status is not healthy until the sizes are equal.
     for host in members:
         poll(lambda: "on 3 of 3 nodes" in host.output(line_of(CHECK_STATUS)), SETTLE_TIMEOUT)
@@ -672,6 +674,7 @@ def test_a_new_host_gets_the_value_and_the_vote_of_the_old_one_but_no_revoked_to
     new.machine.reboot()
 
     assert new.succeeds(f"ls {own_files}")
+    assert not new.succeeds("ls host.tar")
     poll(lambda: new.passes(status_check), SETTLE_TIMEOUT)
     for host in first, second, new:
         first.copy("revoked", to=host)
