@@ -225,7 +225,8 @@ def draw_size_panel(axes: Axes, title: str, stage: str, name: str) -> None:
     unum = results["Unum"]
     serf = results.get("Serf", {})
     UNUM_LINE.draw(axes, costs_per_node(unum, stage, name))
-    SERF_LINE.draw(axes, costs_per_node(serf, stage, name))
+    if serf:
+        SERF_LINE.draw(axes, costs_per_node(serf, stage, name))
     axes.set(xscale="log", title=title, ylim=(0, None))
     set_size_ticks(axes, [int(size) for size in unum])
     add_grid(axes)

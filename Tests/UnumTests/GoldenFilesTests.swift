@@ -1,5 +1,5 @@
-// What releases wrote on their disks, encrypted and signed. The files are in `Tests/Golden`, and never change: every
-// later version must read the same meaning from them. `GoldenDatagramsTests` has the meaning of the plain datagrams.
+// What releases wrote on their disks, encrypted and signed. The files are in `Tests/Golden`. The data directories never
+// change, and must open in every later version. `GoldenDatagramsTests` has the meaning of the plain datagrams.
 //
 // The expected values are those that the files were written with. `ring(1)` has their key, the test key number 1.
 

@@ -30,7 +30,7 @@
 //                 17 add              varint
 //                 18 timed set        varint; milliseconds (4)
 //                 19 timed set, then  varint; milliseconds (4); the next value as a varint
-//               Tags 1, 2, 8 and 9 stay unused, because builds before 0.1.0 give them other arguments.
+//               Tags 1, 2, 8 and 9 are unused.
 //   varint      see `Wire+Varint.swift`
 
 private enum MessageTag: UInt8 {

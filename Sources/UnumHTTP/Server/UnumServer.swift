@@ -6,7 +6,7 @@
 // leaves the cluster last, so that it can still spread the final writes.
 //
 // Rejected: Hummingbird as the server. In reads per second, a native Hummingbird route reaches 0.42 to 0.58 times the
-// rate of the Go tutorial, while this server is faster than the tutorial (see `Tests/Benchmarks/README.md`).
+// rate of the Go tutorial, while this server reads faster than the tutorial (see `Tests/Benchmarks/README.md`).
 // Hummingbird also has no deadline for a whole request and no share of the connections for each client, so it would
 // need a second server in front. `UnumHummingbird` mounts the same routes in an application's router.
 

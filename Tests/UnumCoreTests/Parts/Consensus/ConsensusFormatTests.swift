@@ -271,8 +271,7 @@ struct ConsensusFormatTests {
     }
   }
 
-  /// Builds before 0.1.0 give these tags arguments of fixed size.
-  @Test(arguments: [1, 2, 8, 9]) func `an operation with numbers of fixed size is refused, not misread`(tag: UInt8) {
+  @Test(arguments: [1, 2, 8, 9]) func `an operation with an unused tag is refused`(tag: UInt8) {
     #expect(dropReason(Self.submit(operationTag: tag, Self.words(7, 7, 7))) == .unsupported)
   }
 
