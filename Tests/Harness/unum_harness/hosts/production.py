@@ -241,7 +241,7 @@ class Production:
             host.set_names({**records, **(others or {})})
 
     def replace(self, old: Machine) -> None:
-        """Follows the runbook "Add or replace a host". The new machine has the same name, a new address and an empty disk."""
+        """Follows the runbook "Add or replace a host": the same name, a new address and an empty disk."""
         old.lose_power()
         self.retired.append(old)
         new = self._new_machine(old.name)
